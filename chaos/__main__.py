@@ -36,9 +36,9 @@ from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
 from chaos.whoosh_traffic import council_scenario as whoosh_councils
 from chaos.whoosh_traffic import scenario as whoosh_traffic
-from cluster.chaos.plan import BadPlan
-from cluster.chaos.programs import Trouble, Unfit
-from cluster.chaos.result import Ending
+from cluster.chaos.plan import InvalidChaosPlan
+from cluster.chaos.programs import ExpectationFailed, UnsupportedOnMachine
+from cluster.chaos.result import RunVerdict
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "retention", "steady")
@@ -57,15 +57,15 @@ def main() -> int:
             return asyncio.run(_told(options, directory))
         gc.freeze()
         return uvloop.run(_told(options, directory))
-    except BadPlan as error:
+    except InvalidChaosPlan as error:
         print(error, file=sys.stderr)
         return 2
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         print(reason, file=sys.stderr)
-        return Ending.INVALID
-    except Trouble as trouble:
+        return RunVerdict.INVALID
+    except ExpectationFailed as trouble:
         print(trouble, file=sys.stderr)
-        return Ending.VIOLATED
+        return RunVerdict.VIOLATED
     except KeyboardInterrupt:
         return 0 if options.scenario in ("demo", "dashboards") else 130  # the only way to end these
     finally:
@@ -77,23 +77,23 @@ def main() -> int:
             shutil.rmtree(directory, ignore_errors=True)
 
 
-async def _told(options: Options, directory: Path) -> Ending:
+async def _told(options: Options, directory: Path) -> RunVerdict:
     """Run a scenario. One that does not tell its result itself returns it."""
     result = await options.run(options, directory)
-    if result is None or isinstance(result, Ending):
-        return result or Ending.HELD
+    if result is None or isinstance(result, RunVerdict):
+        return result or RunVerdict.HELD
     append(options.scenario, result)
     print(msgspec.json.format(msgspec.json.encode(result)).decode())
-    ending: Ending = getattr(result, "ending", Ending.HELD)
+    ending: RunVerdict = getattr(result, "ending", RunVerdict.HELD)
     print(f"{options.scenario}: {ending.name}")
     return ending
 
 
-async def _plans(options: Options, directory: Path) -> Ending:
+async def _plans(options: Options, directory: Path) -> RunVerdict:
     if not options.name:
         for name in names():
             print(f"  {name:<18} {load(name).why}")
-        return Ending.HELD
+        return RunVerdict.HELD
     plan = load(options.name)
     seed = random.randrange(10**6) if options.seed is None else options.seed
     print(f"{plan.name}, seed {seed}: {plan.why}", flush=True)
@@ -101,37 +101,37 @@ async def _plans(options: Options, directory: Path) -> Ending:
     return tell(result)
 
 
-async def _screenshots(options: Options, directory: Path) -> Ending:
+async def _screenshots(options: Options, directory: Path) -> RunVerdict:
     from chaos.demo import screenshots  # it needs Playwright
 
     return await screenshots.conduct(options.into, directory)
 
 
-async def _browser(options: Options, directory: Path) -> Ending:
+async def _browser(options: Options, directory: Path) -> RunVerdict:
     from chaos.bench import page_speed  # it needs Playwright
 
     return await page_speed.conduct(options.rounds, directory)
 
 
-async def _judge(options: Options, directory: Path) -> Ending:
+async def _judge(options: Options, directory: Path) -> RunVerdict:
     result = judged_again(options.kept)
     if result.plan.name == soak.NAME:
         return soak.tell(result, options.kept, again=True)
     return tell(result, again=options.kept)
 
 
-async def _soak(options: Options, directory: Path) -> Ending:
+async def _soak(options: Options, directory: Path) -> RunVerdict:
     try:
         hours = options.hours if options.minutes is None else options.minutes / 60
         ending = await soak.conduct(
             hours, options.seed, directory, proxies=options.proxies, calm=options.calm, release=options.release
         )
-    except Unfit:
+    except UnsupportedOnMachine:
         raise
     except Exception:
         options.keep = True
         raise
-    options.keep |= ending is not Ending.HELD
+    options.keep |= ending is not RunVerdict.HELD
     return ending
 
 

@@ -21,15 +21,15 @@ from chaos.live.outside import Haproxy
 from chaos.live.run import dumped
 from chaos.live.tools import require
 from chaos.whoosh_traffic.api import Api, encode
-from cluster.chaos.checker.agreement import check
-from cluster.chaos.checker.history import Attempt, Verdict, tally
-from cluster.chaos.checker.recording import Journal
+from cluster.chaos.checker.agreement import check_consistency
+from cluster.chaos.checker.history import Attempt, ProposalVerdict, count_outcomes
+from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.nodes import Nodes
+from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
-from cluster.chaos.programs import LOOPBACK, Trouble, free_base_port, ordered
-from cluster.chaos.result import Ending, unanswered
-from cluster.chaos.traffic import Traffic, project_names
+from cluster.chaos.programs import LOOPBACK, ExpectationFailed, find_free_base_port, run_swoosh_checked
+from cluster.chaos.result import RunVerdict, list_unanswered_calls
+from cluster.chaos.traffic import TrafficGenerator, list_project_names
 from swoosh.client.tasks import Board
 
 CHANGES = ((1, 2, 3), (1, 2, 3, 4, 5), (3, 4, 5))
@@ -47,9 +47,9 @@ class Result(msgspec.Struct, frozen=True):
     violations: tuple[str, ...]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Nothing was lost, and no pause was too long."""
-        return Ending.VIOLATED if self.violations or max(self.pauses) > PAUSE_SECONDS_MAX else Ending.HELD
+        return RunVerdict.VIOLATED if self.violations or max(self.pauses) > PAUSE_SECONDS_MAX else RunVerdict.HELD
 
 
 async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
@@ -60,16 +60,18 @@ async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
         asyncio.to_thread(cluster.swoosh, "member", "change", cluster.directory, *words, "--wait", 50)
     )
     for name in new:
-        cluster.add(name, wanted[name])
-    await cluster.wait_for("the new directories", lambda: command.done() or all(cluster.home(n).exists() for n in new))
+        cluster.add_node(name, wanted[name])
+    await cluster.wait_for(
+        "the new directories", lambda: command.done() or all(cluster.get_node_directory(n).exists() for n in new)
+    )
     for name in new:
         cluster.start(name)
     done = await command
     if done.returncode:
-        raise Trouble(f"swoosh member change has failed: {done.stderr}{cluster.logs()}")
+        raise ExpectationFailed(f"swoosh member change has failed: {done.stderr}{cluster.format_log_tails()}")
     for name in sorted(cluster.nodes.keys() - wanted.keys()):
-        await asyncio.to_thread(cluster.remove, name)
-    await cluster.ready()
+        await asyncio.to_thread(cluster.remove_node, name)
+    await cluster.wait_until_ready()
     return done.stderr
 
 
@@ -80,49 +82,61 @@ async def conduct(directory: Path) -> Result:
         Unfit: haproxy is not installed.
     """
     require("haproxy")
-    base, home = free_base_port(5), directory / "cluster"
+    base, home = find_free_base_port(5), directory / "cluster"
     urls = {number: f"http://{LOOPBACK}:{base + number}" for number in range(1, 6)}
-    ordered("init", home, "--nodes", 1, "--base-port", base, "--windows", "always_open", "--insecure-signers")
+    run_swoosh_checked(
+        "init", home, "--nodes", 1, "--base-port", base, "--windows", "always_open", "--insecure-signers"
+    )
     cluster, balancer = LiveCluster(home), Haproxy.of_nodes(directory, list(urls.values()))
-    journal = Journal(directory / "history.jsonl")
+    journal = HistoryJournal(directory / "history.jsonl")
     try:
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         balancer.start()
         async with aiohttp.ClientSession(balancer.url) as session:
             await _begin_work(cluster, Api(session))
             spans = await _change_under_load(cluster, urls, balancer.url, journal)
             lost = [each async for each in _lost_work(cluster, Api(session))]
-        projects = project_names(CALLERS, "")
+        projects = list_project_names(CALLERS, "")
         dumps = {node: {name: dump[name] for name in projects} for node, dump in (await dumped(cluster)).items()}
     finally:
         journal.close()
         balancer.close()
         cluster.close()
-    ordered("verify", cluster.home("node-5"), "--replay")
+    run_swoosh_checked("verify", cluster.get_node_directory("node-5"), "--replay")
     events = journal.events
-    written = sorted(each.end for each in events if isinstance(each, Attempt) and each.verdict is Verdict.ACCEPTED)
+    written = sorted(
+        each.end for each in events if isinstance(each, Attempt) and each.verdict is ProposalVerdict.ACCEPTED
+    )
     pauses = [
         max(b - a for a, b in pairwise([*written, spans[-1][1]]) if a < end and b > start) for start, end in spans
     ]
     return Result(
         pauses=tuple(round(pause, 2) for pause in pauses),
-        told={str(name): count for name, count in tally(events).items()},
-        violations=(*map(str, check(events, dumps, converged=True).violations), *unanswered(events), *lost),
+        told={str(name): count for name, count in count_outcomes(events).items()},
+        violations=(
+            *map(str, check_consistency(events, dumps, converged=True).violations),
+            *list_unanswered_calls(events),
+            *lost,
+        ),
     )
 
 
 async def _change_under_load(
-    cluster: LiveCluster, urls: Mapping[int, str], balancer: str, journal: Journal
+    cluster: LiveCluster, urls: Mapping[int, str], balancer: str, journal: HistoryJournal
 ) -> list[tuple[float, float]]:
     """Returns when each change began and ended."""
     done, spans = asyncio.Event(), []
-    traffic = Traffic(Nodes(cluster.cluster_id, {"haproxy": balancer}), cluster.key("operator"), journal, CALLERS)
+    traffic = TrafficGenerator(
+        ObservedCluster(cluster.cluster_id, {"haproxy": balancer}), cluster.load_key("operator"), journal, CALLERS
+    )
     working = asyncio.create_task(traffic.run(done))
     try:
         for numbers in CHANGES:
-            if await cluster.ready() != "node-1":
-                await asyncio.to_thread(ordered, "leader", "transfer", "--to", "node-1", *cluster.addressed("admin"))
+            if await cluster.wait_until_ready() != "node-1":
+                await asyncio.to_thread(
+                    run_swoosh_checked, "leader", "transfer", "--to", "node-1", *cluster.build_client_options("admin")
+                )
             await asyncio.sleep(CALM_SECONDS)
             began = time.monotonic()
             await change(cluster, {f"node-{number}": urls[number] for number in numbers})
@@ -141,14 +155,14 @@ async def _begin_work(cluster: LiveCluster, api: Api) -> None:
         await _ask(api, "opportunities/council", council_id=name, project_brief="A parser.", core_roles=roles)
         await _ask(api, f"councils/{name}/claims", agent_id="ada", role_name="architect")
     await _complete(cluster, api, "formed")
-    async with cluster.client("operator") as operator, cluster.client("agent-1") as agent:
+    async with cluster.open_client("operator") as operator, cluster.open_client("agent-1") as agent:
         await Board(operator, "formed").add([{"id": "parser", "title": "Write it"}])
         await Board(agent, "formed").claim("parser", agent="agent-1", seconds=900)
 
 
 async def _lost_work(cluster: LiveCluster, api: Api) -> AsyncIterator[str]:
     await _complete(cluster, api, "forming")
-    async with cluster.client("agent-1") as client:
+    async with cluster.open_client("agent-1") as client:
         for name in COUNCILS:
             council = await _ask(api, f"councils/{name}")
             if (council["election"], [each["agent_id"] for each in council["members"]]) != (1, ["ada", "bob"]):
@@ -172,5 +186,5 @@ async def _complete(cluster: LiveCluster, api: Api, council: str) -> None:
 async def _ask(api: Api, path: str, **body: Any) -> dict[str, Any]:
     response = await api.call(path, f"/api/v1/{path}", {}, encode(body) if body else None)
     if not response.ok:
-        raise Trouble(f"{path}: {response.status} {response.body}")
+        raise ExpectationFailed(f"{path}: {response.status} {response.body}")
     return response.body

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.chaos.report import lines, page
-from cluster.chaos.result import Ending, Result
+from cluster.chaos.report import format_terminal_summary, render_html_report
+from cluster.chaos.result import ChaosResult, RunVerdict
 
 OUT = Path(__file__).resolve().parent.parent / "out"
 
@@ -30,18 +30,18 @@ def append(kind: str, measured: object) -> None:
         file.write(msgspec.json.encode({"time": time, **msgspec.to_builtins(measured)}) + b"\n")
 
 
-def tell(result: Result, pictures: str = "", more: str = "", *, again: Path | None = None) -> Ending:
+def tell(result: ChaosResult, pictures: str = "", more: str = "", *, again: Path | None = None) -> RunVerdict:
     """Print how a run ended, add it to ``out/chaos.jsonl``, and write its `page`.
 
     ``again``: the run was told before, and this new page is for its directory.
     """
-    summary = result.summary()
+    summary = result.build_summary()
     file = (again or OUT / "chaos") / f"{result.plan.name}-{result.seed}.html"
     if again is None:
         append("chaos", summary)
         file.parent.mkdir(exist_ok=True)
-    file.write_text(page(result, pictures, more), encoding="utf-8")
-    for line in lines(result):
+    file.write_text(render_html_report(result, pictures, more), encoding="utf-8")
+    for line in format_terminal_summary(result):
         print(f"  {line}")
-    print(f"{result.plan.name}: {result.ending.name}; report in {file}")
-    return result.ending
+    print(f"{result.plan.name}: {result.verdict.name}; report in {file}")
+    return result.verdict

@@ -22,12 +22,12 @@ import msgspec
 
 from chaos.live.tools import git
 from cluster.agents.home import find_home
-from cluster.agents.policy.text import clean, one_line
-from cluster.chaos.programs import Program, Trouble, Unfit, free_port
-from cluster.chaos.result import Ending
-from cluster.runtime.children import swoosh_command
+from cluster.agents.policy.text import sanitize_text, to_one_line
+from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, UnsupportedOnMachine, find_free_port
+from cluster.chaos.result import RunVerdict
+from cluster.runtime.children import build_swoosh_command
 from swoosh.client import Accepted, Board
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, TaskState
 
 """Without -P, a clone of this project would run its own, older SWOOSH."""
@@ -77,15 +77,15 @@ class Result(msgspec.Struct, frozen=True):
     tries_spent: int
     seconds: int
     unfinished: dict[str, str]
-    ending: Ending
+    ending: RunVerdict
 
 
 async def conduct(repository: Path, commits: str, seed: int, directory: Path) -> Result:
     """Replay the first-parent history ``START..END`` of a repository.
 
     Raises:
-        Unfit: the repository has no such range.
-        Trouble: SWOOSH did not start, or nothing happens any more.
+        UnsupportedOnMachine: the repository has no such range.
+        ExpectationFailed: SWOOSH did not start, or nothing happens any more.
     """
     start, end = _ends(repository, commits)
     history = read_history(repository, start, end)
@@ -114,7 +114,7 @@ async def conduct(repository: Path, commits: str, seed: int, directory: Path) ->
         tries_spent=sum(task.failures for task in board.tasks.values()),
         seconds=round(time.monotonic() - began),
         unfinished=unfinished,
-        ending=Ending.HELD if is_original else Ending.VIOLATED,
+        ending=RunVerdict.HELD if is_original else RunVerdict.VIOLATED,
     )
 
 
@@ -129,7 +129,7 @@ def _ends(repository: Path, commits: str) -> tuple[str, str]:
     """The full names of the two commits of ``START..END``."""
     start, dots, end = commits.partition("..")
     if not (start and dots):
-        raise Unfit(f"{commits} is no range; write START..END, such as HEAD~40..HEAD")
+        raise UnsupportedOnMachine(f"{commits} is no range; write START..END, such as HEAD~40..HEAD")
     found = git(repository, "rev-parse", f"{start}^{{commit}}", f"{end or 'HEAD'}^{{commit}}").decode().split()
     return found[0], found[1]
 
@@ -138,7 +138,7 @@ def read_history(repository: Path, start: str, end: str) -> list[Commit]:
     """The commits that change a file, oldest first. A rename is a deletion and a new file.
 
     Raises:
-        Unfit: there is none.
+        UnsupportedOnMachine: there is none.
     """
     history, before = [], start
     for commit in git(repository, "rev-list", "--first-parent", "--reverse", f"{start}..{end}").decode().split():
@@ -146,12 +146,12 @@ def read_history(repository: Path, start: str, end: str) -> list[Commit]:
         names = git(repository, *compared, "--name-only", "-z").decode(errors="surrogateescape").split("\0")[:-1]
         subject = git(repository, "log", "-1", "--no-show-signature", "--format=%s", commit).decode(errors="replace")
         if names:
-            title = one_line(clean(subject))[:200].strip() or commit
+            title = to_one_line(sanitize_text(subject))[:200].strip() or commit
             patch = git(repository, *compared, "--patch", "--binary")
             history.append(Commit(f"commit-{commit[:10]}", title, frozenset(map(PurePosixPath, names)), patch))
         before = commit
     if not history:
-        raise Unfit(f"no commit of {start[:10]}..{end[:10]} changes a file; choose another range")
+        raise UnsupportedOnMachine(f"no commit of {start[:10]}..{end[:10]} changes a file; choose another range")
     return history
 
 
@@ -195,30 +195,32 @@ def _clone(repository: Path, start: str, clone: Path) -> None:
 # --- the agents -------------------------------------------------------------------------------------------------------
 
 
-async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -> Seen:
+async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -> BoardSnapshot:
     """Run `swoosh up`, workers and a reviewer until only a person could help. Returns the board."""
     with ExitStack() as running:
 
-        def start(name: str, *words: object) -> Program:
+        def start(name: str, *words: object) -> BackgroundProgram:
             cache = {"XDG_CACHE_HOME": str(clone.parent / "cache")}
-            program = Program(clone.parent / f"{name}.log", *swoosh_command(), *words, cwd=clone, variables=cache)
+            program = BackgroundProgram(
+                clone.parent / f"{name}.log", *build_swoosh_command(), *words, cwd=clone, variables=cache
+            )
             program.start()
             running.callback(program.stop)
             return program
 
-        start("up", "up", "--port", free_port()).until_said("Ctrl-C")
+        start("up", "up", "--port", find_free_port()).wait_for_log_pattern("Ctrl-C")
         home = await find_home(clone)
         membership = home.membership()
         async with membership.open_client(home.key()) as client:
             board = Board(client, membership.project)
             for commit in tasks:
                 if not isinstance(added := await board.add([{"id": commit.task, "title": commit.title}]), Accepted):
-                    raise Trouble(f"{commit.task} was not added: {added}")
+                    raise ExpectationFailed(f"{commit.task} was not added: {added}")
             start("reviewer", "agent", "--review", "--name", "reviewer", "--", "echo", "APPROVED")
             return await _until_done(board, start("workers", "agent", "--count", AGENTS, "--until-done", "--", *agent))
 
 
-async def _until_done(board: Board, workers: Program) -> Seen:
+async def _until_done(board: Board, workers: BackgroundProgram) -> BoardSnapshot:
     states, changed = None, time.monotonic()
     while workers.exit_code is None:
         await asyncio.sleep(LOOK_SECONDS)
@@ -226,10 +228,10 @@ async def _until_done(board: Board, workers: Program) -> Seen:
         if now != states:
             states, changed = now, time.monotonic()
         elif time.monotonic() > changed + PATIENCE_SECONDS:
-            raise Trouble(
-                f"nothing has happened for {PATIENCE_SECONDS:g} s. The agents said:\n{workers.said()[-4000:]}"
+            raise ExpectationFailed(
+                f"nothing has happened for {PATIENCE_SECONDS:g} s. The agents said:\n{workers.read_log()[-4000:]}"
             )
     seen = await board.read()
     if not any(task.claims for task in seen.tasks.values()):
-        raise Trouble(f"the agents took no task. They said:\n{workers.said()[-4000:]}")
+        raise ExpectationFailed(f"the agents took no task. They said:\n{workers.read_log()[-4000:]}")
     return seen

@@ -25,14 +25,14 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import swoosh.regions  # noqa: F401  (registers what the chart names)
 from cluster.cli import plugins
-from cluster.cli.graphviz import NoGraphviz, svg
-from cluster.config import Key, packaged_chart, tables
+from cluster.cli.graphviz import GraphvizError, convert_dot_to_svg
+from cluster.config import ConfigKey, list_config_tables, packaged_chart
 from cluster.http.responses import STATUS
-from cluster.telemetry.metrics import EXAMPLE_BOARDS, HELD_BY, Gauges, Metrics
+from cluster.telemetry.metrics import EXAMPLE_BOARDS, OUTBOX_HOLD_REASONS, Gauges, Metrics
 from swoosh import facts, limits, state
 from swoosh.catalog import CHOICES, GUARDS, INPUTS
 from swoosh.chart import Chart, Statechart, Transition
-from swoosh.drawing import to_dot
+from swoosh.drawing import render_dot
 from swoosh.outcome import ADVICE, Code
 from swoosh.settings import SETTINGS, Setting
 
@@ -64,7 +64,7 @@ def pages() -> dict[str, str]:
     chart = packaged_chart()
     return {
         "statechart.md": statechart_page(chart),
-        PICTURE: to_dot(chart),
+        PICTURE: render_dot(chart),
         "configuration.md": configuration_page(),
         "../cluster/http/openapi.json": openapi(),
         "../llms.txt": llms_txt(),
@@ -80,8 +80,8 @@ def main() -> None:
     """Write them all, or say what is missing and write nothing."""
     written = pages()
     try:
-        written["statechart.svg"] = svg(written[PICTURE])
-    except NoGraphviz as error:
+        written["statechart.svg"] = convert_dot_to_svg(written[PICTURE])
+    except GraphvizError as error:
         sys.exit(f"Nothing was written, because the picture of the statechart cannot be drawn: {error}")
     for name, text in written.items():
         (DOCS / name).write_text(text, encoding="utf-8")
@@ -321,7 +321,7 @@ def configuration_page() -> str:
     """Every key of `swoosh.toml`, by table."""
     parts = [_CONFIGURATION]
     shown: dict[tuple[str, ...], str] = {}
-    for table in tables():
+    for table in list_config_tables():
         parts.append(f"### {f'`[{table.name}]`' if table.name else 'Top level'}\n")
         sentences, all_live = _sentences(table.section), all(key.is_live for key in table.keys)
         if table.name:
@@ -337,7 +337,7 @@ def configuration_page() -> str:
     return _page(*parts)
 
 
-def _key(key: Key, sentence: str, live: str) -> str:
+def _key(key: ConfigKey, sentence: str, live: str) -> str:
     """As in the file with its default, which shows the type, or with the type; then the bounds and the meaning."""
     kind = " ".join(filter(None, ("" if key.default else "required", "" if key.type == "string" else key.type)))
     shown, noted = f"`{key.name} = {key.default}`", [key.bounds, live]
@@ -418,8 +418,8 @@ def facts_page() -> str:
         "value of a number. The first section describes the envelope, and the others describe its `body` for each",
         "`kind`.\n",
         "## The envelope\n",
-        _doc(facts.Fact) + "\n",
-        *_commented(facts.Fact),
+        _doc(facts.SubmittedFact) + "\n",
+        *_commented(facts.SubmittedFact),
         "",
     ]
     for kind, body in facts.KINDS.items():
@@ -461,16 +461,16 @@ def metrics_page(chart: Chart) -> str:
     values: dict[str, Any] = {
         name: {} if "Mapping" in str(kind) else 1 for name, kind in get_type_hints(Gauges).items()
     }
-    sink = dict.fromkeys(("backlog", "oldest_s", "delivered", "failed", *HELD_BY), 0)
+    sink = dict.fromkeys(("backlog", "oldest_s", "delivered", "failed", *OUTBOX_HOLD_REASONS), 0)
     values |= {"role": "leader", "peers_reachable": {"peer": True}, "outboxes": {"bubble": sink}}
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
     values |= {"disk_used_bytes": {"records": 1}}
     metrics = Metrics(chart)
-    metrics.observe(lambda: Gauges(**values))
-    for plugin in plugins.modules():
-        metrics.add(plugin.example_metrics)
+    metrics.set_gauge_source(lambda: Gauges(**values))
+    for plugin in plugins.import_plugin_modules():
+        metrics.register_collector(plugin.example_metrics)
     rows: dict[str, str] = {}
-    for family in text_string_to_metric_families(metrics.exposition(EXAMPLE_BOARDS).decode()):
+    for family in text_string_to_metric_families(metrics.render_prometheus_text(EXAMPLE_BOARDS).decode()):
         name = family.name + ("_total" if any(sample.name.endswith("_total") for sample in family.samples) else "")
         labels = ", ".join(sorted({label for sample in family.samples for label in sample.labels} - {"le"}))
         kind = " (histogram)" if family.type == "histogram" else ""

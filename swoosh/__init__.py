@@ -1,7 +1,7 @@
-"""The rules of SWOOSH: a deterministic statechart, written as pure functions and values.
+"""Implements the rules of SWOOSH: a deterministic statechart, written as pure functions and values.
 
-Bytes and values go in, outcomes and bytes come out. Nothing here reads a clock, randomness, a disk or a network; the
-one exception is the SDK in ``swoosh.client``, which nothing else here imports.
+Bytes and values go in, and outcomes and bytes come out. Nothing here reads a clock, randomness, a disk or a network.
+The one exception is the SDK in ``swoosh.client``, which nothing else here imports.
 """
 
 from swoosh.catalog import effect, guard

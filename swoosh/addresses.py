@@ -20,16 +20,16 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import is_hex
 
-UCXL = "ucxl://"
-BUBBLE = "bubble://"
-PRINTABLE = frozenset(map(chr, range(0x21, 0x7F)))
-COMPONENT = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-")
-"""The characters allowed in agent, role, project and task. ``any`` is the wildcard."""
-_PATH = COMPONENT | frozenset("/.")
+UCXL_SCHEME = "ucxl://"
+BUBBLE_SCHEME = "bubble://"
+PRINTABLE_ASCII_CHARS = frozenset(map(chr, range(0x21, 0x7F)))
+COMPONENT_CHARS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-")
+"""These characters are allowed in the agent, role, project and task of an address. ``any`` is the wildcard."""
+_PATH_CHARS = COMPONENT_CHARS | frozenset("/.")
 
 
-class Grammar(StrEnum):
-    """The grammar an address must follow."""
+class AddressGrammar(StrEnum):
+    """Names the grammar that an address must follow."""
 
     LENIENT = "lenient"
     GO = "go"
@@ -37,7 +37,7 @@ class Grammar(StrEnum):
 
 
 class Address(NamedTuple):
-    """A UCXL address, taken apart. ``role`` is empty where the grammar lets it be missing."""
+    """Holds the components of a UCXL address. ``role`` is empty if the grammar allows it to be missing."""
 
     agent: str
     role: str
@@ -48,56 +48,58 @@ class Address(NamedTuple):
 
     def __str__(self) -> str:
         who = f"{self.agent}:{self.role}" if self.role else self.agent
-        return f"{UCXL}{who}@{self.project}:{self.task}/{self.temporal}/{self.path}"
+        return f"{UCXL_SCHEME}{who}@{self.project}:{self.task}/{self.temporal}/{self.path}"
 
 
-def check(text: str, what: str, grammar: Grammar = Grammar.LENIENT) -> None:
-    """Refuse text that is not an address.
+def check(text: str, what: str, grammar: AddressGrammar = AddressGrammar.LENIENT) -> None:
+    """Check that the text is a valid address.
 
     Raises:
-        Malformed: naming ``what`` and the part that does not fit.
+        Malformed: it is not. The message names ``what`` and the invalid part.
     """
-    if not 0 < len(text) <= limits.ADDRESS_CHARS_MAX or not PRINTABLE.issuperset(text):
+    if not 0 < len(text) <= limits.ADDRESS_CHARS_MAX or not PRINTABLE_ASCII_CHARS.issuperset(text):
         raise Malformed(f"{what}: expected 1 to {limits.ADDRESS_CHARS_MAX} printable ASCII characters without spaces")
-    if not text.startswith((UCXL, BUBBLE)):
-        raise Malformed(f"{what}: expected an address beginning {UCXL} or {BUBBLE}, got {text[:80]!r}")
-    if grammar is Grammar.LENIENT:
+    if not text.startswith((UCXL_SCHEME, BUBBLE_SCHEME)):
+        raise Malformed(f"{what}: expected an address beginning {UCXL_SCHEME} or {BUBBLE_SCHEME}, got {text[:80]!r}")
+    if grammar is AddressGrammar.LENIENT:
         return
-    if text.startswith(UCXL):
+    if text.startswith(UCXL_SCHEME):
         parse(text, what, grammar)
-    elif not _is_decision(text):
-        raise Malformed(f"{what}: expected {BUBBLE}dr/ and 64 hex digits, got {text[:80]!r}")
+    elif not _is_decision_record_address(text):
+        raise Malformed(f"{what}: expected {BUBBLE_SCHEME}dr/ and 64 hex digits, got {text[:80]!r}")
 
 
-def parse(text: str, what: str, grammar: Grammar) -> Address:
-    """A UCXL address of the ``go`` or ``rust`` grammar, taken apart; ``str`` of it is the text again.
+def parse(text: str, what: str, grammar: AddressGrammar) -> Address:
+    """Parse a UCXL address of the ``go`` or ``rust`` grammar. Calling ``str`` on the result gives the text back.
 
     Raises:
-        Malformed: naming ``what`` and the part that does not fit.
+        Malformed: the text is invalid. The message names ``what`` and the invalid part.
     """
-    names, _, rest = text.removeprefix(UCXL).partition("/")
+    names, _, rest = text.removeprefix(UCXL_SCHEME).partition("/")
     temporal, slash, path = rest.partition("/")
     who, _, where = names.partition("@")
     agent, colon, role = who.partition(":")
     project, _, task = where.partition(":")
     parts = {"agent": agent, "role": role, "project": project, "task": task}
-    if grammar is Grammar.RUST and not colon:
+    if grammar is AddressGrammar.RUST and not colon:
         del parts["role"]
     for part, value in parts.items():
-        if not value or not COMPONENT.issuperset(value):
+        if not value or not COMPONENT_CHARS.issuperset(value):
             raise Malformed(f"{what}: {part}: expected letters, digits, _ and -, got {value[:80]!r} in {text[:80]!r}")
-    if not _is_temporal(temporal, grammar):
-        raise Malformed(f"{what}: temporal: expected {_TEMPORALS[grammar]}, got {temporal[:80]!r} in {text[:80]!r}")
-    if not text.startswith(UCXL) or not slash or not _PATH.issuperset(path):
-        raise Malformed(f"{what}: expected {UCXL}…/temporal/path of letters, digits and _-./, got {text[:80]!r}")
+    if not _is_valid_temporal_segment(temporal, grammar):
+        raise Malformed(
+            f"{what}: temporal: expected {_TEMPORAL_SYNTAX_HINTS[grammar]}, got {temporal[:80]!r} in {text[:80]!r}"
+        )
+    if not text.startswith(UCXL_SCHEME) or not slash or not _PATH_CHARS.issuperset(path):
+        raise Malformed(f"{what}: expected {UCXL_SCHEME}…/temporal/path of letters, digits and _-./, got {text[:80]!r}")
     return Address(agent, role, project, task, temporal, path)
 
 
-_TEMPORALS = {Grammar.GO: "*^, *~, *~N, ~~N or ^^N", Grammar.RUST: "#, ~~ or ^^"}
+_TEMPORAL_SYNTAX_HINTS = {AddressGrammar.GO: "*^, *~, *~N, ~~N or ^^N", AddressGrammar.RUST: "#, ~~ or ^^"}
 
 
-def _is_temporal(text: str, grammar: Grammar) -> bool:
-    if grammar is Grammar.RUST:
+def _is_valid_temporal_segment(text: str, grammar: AddressGrammar) -> bool:
+    if grammar is AddressGrammar.RUST:
         return text in ("#", "~~", "^^")
     kind, count = text[:2], text[2:]
     if kind == "*^":
@@ -106,5 +108,5 @@ def _is_temporal(text: str, grammar: Grammar) -> bool:
     return numbered if kind in ("~~", "^^") else kind == "*~" and (numbered or not count)
 
 
-def _is_decision(text: str) -> bool:
-    return text.startswith(f"{BUBBLE}dr/") and is_hex(text.removeprefix(f"{BUBBLE}dr/"), 64)
+def _is_decision_record_address(text: str) -> bool:
+    return text.startswith(f"{BUBBLE_SCHEME}dr/") and is_hex(text.removeprefix(f"{BUBBLE_SCHEME}dr/"), 64)

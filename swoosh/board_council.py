@@ -19,11 +19,11 @@ from swoosh.state import (
     AttemptRole,
     BoardPlan,
     BoardTask,
+    CouncilResultsRegion,
     CycleOutcome,
     CycleResult,
     DeliveredWork,
     ProjectRegions,
-    Results,
     TaskRules,
     Trial,
 )
@@ -195,7 +195,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         if is_planning(task):
             return False
         if task.state == "OPEN":
-            return not task.waits_for(tasks) and bool(self.list_workers(task))
+            return not task.list_blocking_dependencies(tasks) and bool(self.list_workers(task))
         return task.state in ("CLAIMED", "DONE")
 
     def find_obstacle(self, name: str, task: BoardTask) -> Obstacle | None:
@@ -222,7 +222,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
 
         Schedulers may put off a task that has waited or conflicted, and keep one that was begun for its author.
         """
-        if task.state != "OPEN" or task.wait or task.conflicts or task.waits_for(tasks):
+        if task.state != "OPEN" or task.wait or task.conflicts or task.list_blocking_dependencies(tasks):
             return False
         if self.find_obstacle(name, task) not in (None, Obstacle.WINDOW):
             return False
@@ -309,7 +309,7 @@ def _describe_delivery(name: str, task: BoardTask) -> DeliveredWork:
     return DeliveredWork(name, task.commit, task.merged, pull.url if pull and pull.commit == task.commit else "")
 
 
-def end_cycle(regions: ProjectRegions, outcome: CycleOutcome, now_ms: int) -> Results:
+def end_cycle(regions: ProjectRegions, outcome: CycleOutcome, now_ms: int) -> CouncilResultsRegion:
     """Return the results after the cycle of a council on the board has ended."""
     plan, tasks = regions.execution.plan, regions.tasks.entries
     assert plan is not None, "only a cycle with a plan can end"

@@ -20,21 +20,25 @@ import msgspec
 
 from swoosh import limits
 from swoosh import text as text_file
-from swoosh.errors import UNREADABLE, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 
-_Path = tuple[Any, ...]
-"""The place of a value: the text the path begins with, or the parent's path and a name or position."""
+_JsonPath = tuple[Any, ...]
+"""Locates a value in a document. It holds either the name of the root, or the parent's path and a key or index."""
 _encoder = msgspec.json.Encoder(order="sorted")
 _decode = msgspec.json.Decoder().decode
 
 
 def encode(value: Any) -> bytes:
-    """Canonical bytes of builtins or frozen Structs that are already inside the domain (see ``check``)."""
+    """Encode builtins or frozen Structs as canonical JSON. The value must already be inside the domain (see
+    ``check``).
+    """
     return _encoder.encode(value)
 
 
-def encoder(hook: Callable[[Any], Any]) -> Callable[[Any], bytes]:
-    """An ``encode`` that calls ``hook`` to convert values that JSON does not support, such as collections."""
+def build_encoder(hook: Callable[[Any], Any]) -> Callable[[Any], bytes]:
+    """Build an ``encode`` function that calls ``hook`` to convert values that JSON does not support, such as
+    collections.
+    """
     return msgspec.json.Encoder(order="sorted", enc_hook=hook).encode
 
 
@@ -46,7 +50,7 @@ def parse(data: bytes, what: str = "body") -> Any:
             lone surrogates, keys that are not printable ASCII, deeper than ``limits.DEPTH_MAX`` or more members than
             ``limits.MEMBERS_MAX``. The reason names the place.
     """
-    value = _parse_compact(data)
+    value = _parse_compact_json(data)
     return _parse_strictly(data, what) if value is None else value
 
 
@@ -54,10 +58,10 @@ def _parse_strictly(data: bytes, what: str) -> Any:
     try:
         value = json.loads(
             data.decode("utf-8"),
-            object_pairs_hook=text_file.once,
-            parse_float=_no_float,
-            parse_constant=_no_float,
-            parse_int=_bounded,
+            object_pairs_hook=text_file.reject_duplicate_fields,
+            parse_float=_reject_float,
+            parse_constant=_reject_float,
+            parse_int=_parse_bounded_integer,
         )
     except Malformed:
         raise
@@ -66,17 +70,17 @@ def _parse_strictly(data: bytes, what: str) -> Any:
     except RecursionError:
         raise Malformed(f"{what}: nested more than {limits.DEPTH_MAX} levels deep") from None
     except json.JSONDecodeError as error:
-        raise Malformed(f"{what}: not valid JSON: {text_file.json_fault(error)}") from None
+        raise Malformed(f"{what}: not valid JSON: {text_file.describe_json_error(error)}") from None
     except ValueError as error:
         raise Malformed(f"{what}: {error}") from None
     check(value, what)
     return value
 
 
-def _parse_compact(data: bytes) -> Any:
-    """The value of JSON text that has no optional white space and is inside the domain; None for any other text.
+def _parse_compact_json(data: bytes) -> Any:
+    """Parse JSON text that has no optional white space and is inside the domain. Return None for any other text.
 
-    Most clients send such text, and this takes half the time of the strict parser. A duplicate field shows in the
+    Most clients send such text, and this takes half the time of the strict parser. A duplicate field is detected by
     length: the encoded value is then shorter than the text that was sent.
     """
     try:
@@ -84,19 +88,19 @@ def _parse_compact(data: bytes) -> Any:
         if len(_encoder.encode(value)) != len(data):
             return None
         check(value)
-    except (*UNREADABLE, Malformed, ValueError):
+    except (*DECODE_OR_DEPTH_ERRORS, Malformed, ValueError):
         return None
     return value
 
 
 def check(value: Any, what: str = "body") -> None:
-    """Refuse a value outside the domain.
+    """Check that the value is inside the domain of canonical JSON.
 
     Raises:
-        Malformed: with the path of the first offending member.
+        Malformed: it is not. The message has the path of the first invalid field.
     """
     members = 0
-    stack: list[tuple[Any, _Path, int]] = [(value, (what,), 1)]
+    stack: list[tuple[Any, _JsonPath, int]] = [(value, (what,), 1)]
     while stack:
         node, path, depth = stack.pop()
         if isinstance(node, str):
@@ -112,52 +116,54 @@ def check(value: Any, what: str = "body") -> None:
             if members > limits.MEMBERS_MAX:
                 raise Malformed(f"{what}: more than {limits.MEMBERS_MAX} fields and list items")
             if isinstance(node, Mapping):
-                _check_names(node, path)
+                _check_field_names(node, path)
             for name, child in node.items() if isinstance(node, Mapping) else enumerate(node):
                 if type(child) is not str or not child.isascii():  # most values are ASCII text, which always fits
                     stack.append((child, (path, name), depth + 1))
         else:
             kind = type(node).__name__
-            raise Malformed(f"{_spelled(path)}: {kind} is not allowed; use text, integers, true, false or null")
+            raise Malformed(
+                f"{_format_json_path(path)}: {kind} is not allowed; use text, integers, true, false or null"
+            )
 
 
-def _spelled(path: _Path) -> str:
-    """Such as ``body.inputs.tasks[2]``."""
+def _format_json_path(path: _JsonPath) -> str:
+    """Format the path of a value, such as ``body.inputs.tasks[2]``."""
     if len(path) == 1:
         return str(path[0])
     above, name = path
-    return f"{_spelled(above)}[{name}]" if isinstance(name, int) else f"{_spelled(above)}.{name}"
+    return f"{_format_json_path(above)}[{name}]" if isinstance(name, int) else f"{_format_json_path(above)}.{name}"
 
 
-def _check_names(node: Mapping[Any, Any], path: _Path) -> None:
+def _check_field_names(node: Mapping[Any, Any], path: _JsonPath) -> None:
     for name in node:
         if not isinstance(name, str) or not name or not (name.isascii() and name.isprintable()):
-            raise Malformed(f"{_spelled(path)}: field names must be printable ASCII")
+            raise Malformed(f"{_format_json_path(path)}: field names must be printable ASCII")
 
 
-def _check_text(text: str, path: _Path) -> None:
+def _check_text(text: str, path: _JsonPath) -> None:
     if text.isascii():
         return
     try:
         text.encode("utf-8")
     except UnicodeEncodeError:
-        raise Malformed(f"{_spelled(path)}: the text has half of a surrogate pair") from None
+        raise Malformed(f"{_format_json_path(path)}: the text has half of a surrogate pair") from None
     if not unicodedata.is_normalized("NFC", text):
-        raise Malformed(f"{_spelled(path)}: the text must be in Unicode normal form C (NFC)")
+        raise Malformed(f"{_format_json_path(path)}: the text must be in Unicode normal form C (NFC)")
 
 
-def _check_integer(number: int, path: _Path) -> None:
+def _check_integer(number: int, path: _JsonPath) -> None:
     if not -limits.INTEGER_MAX <= number <= limits.INTEGER_MAX:
-        raise Malformed(f"{_spelled(path)}: the integer is outside ±(2^53−1)")
+        raise Malformed(f"{_format_json_path(path)}: the integer is outside ±(2^53−1)")
 
 
-def _no_float(text: str) -> Any:
+def _reject_float(text: str) -> Any:
     raise Malformed(
         f"{text[:32]} is not an integer; only integers are allowed, because floats have no single byte form"
     )
 
 
-def _bounded(text: str) -> int:
+def _parse_bounded_integer(text: str) -> int:
     if len(text) > limits.INTEGER_DIGITS_MAX:
         raise Malformed("an integer is outside ±(2^53−1)")
     return int(text)

@@ -1,11 +1,12 @@
-"""Registers guards and effects under the names the chart uses for them.
+"""Registers guards and effects under the names that the chart uses for them.
 
-A guard decides whether a transition may happen; an effect says what it changes. Both are pure functions of a Context.
-Guards read everything and change nothing. An effect returns new values of regions, but never a phase, an epoch or a
-clock: the reducer sets those from the chart. ``bind`` refuses a chart that names a missing function.
+A guard decides whether a transition may happen, and an effect says what it changes. Both are pure functions of a
+Context. Guards read everything and change nothing. An effect returns new values of regions, but never a phase, an epoch
+or a clock: the reducer sets those from the chart. ``check_chart_bindings`` refuses a chart that names a missing
+function.
 
-A function that a released chart names must decide for ever as it does now, because old log entries are judged by it
-again. Another rule is another function, such as ``quorum_certificate_v2``, which a new chart names instead.
+A function that a released chart names must never change its behaviour, because old log entries are replayed with it. A
+changed rule is a new function, such as ``quorum_certificate_v2``, which a new chart names instead.
 """
 
 from __future__ import annotations
@@ -16,33 +17,36 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import msgspec
 
 from swoosh.errors import ChartError
-from swoosh.facts import FactBoard, Known
+from swoosh.facts import FactBoard, StoredFact
 from swoosh.outcome import GuardOutcome
-from swoosh.settings import lookup
-from swoosh.state import REGIONS, ClusterRegions, Identity, Project, ProjectRegions, absent
+from swoosh.settings import get_setting_value
+from swoosh.state import REGION_TYPES, ClusterRegions, Identity, Project, ProjectRegions, build_absent_project
 
 if TYPE_CHECKING:
     from swoosh.chart import Chart, Transition
 
 
-class Registry(NamedTuple):
-    """The data that guards read and all projects share."""
+class SharedRegistry(NamedTuple):
+    """Holds the facts, identities and settings that all projects share and that guards read."""
 
     cluster_id: str
     facts: FactBoard
     cluster: ClusterRegions
 
     def setting(self, name: str) -> Any:
-        """A setting's value in force."""
-        return lookup(self.cluster.settings.values, name)
+        """Return the current value of a cluster setting."""
+        return get_setting_value(self.cluster.settings.values, name)
 
     def identity(self, principal: str) -> Identity | None:
-        """The unrevoked identity of a principal, or None."""
+        """Return the identity of a principal, or None if it is unknown or revoked."""
         identity = self.cluster.identities.entries.get(principal)
         return None if identity is None or identity.revoked else identity
 
-    def fact(self, kind: str, subject: str) -> Known | None:
-        """The newest fact whose provider is not revoked. Facts of a node that has left the cluster still count."""
+    def fact(self, kind: str, subject: str) -> StoredFact | None:
+        """Return the newest fact of this kind and subject, unless its provider is revoked.
+
+        Facts from a node that has left the cluster still count.
+        """
         known = self.facts.get(kind, subject)
         if known is None:
             return None
@@ -51,17 +55,17 @@ class Registry(NamedTuple):
 
 
 class Context(NamedTuple):
-    """Everything a guard or effect may read.
+    """Holds everything that a guard or effect may read.
 
-    ``inputs`` is the Struct the chart names for the transition, already converted. ``log_index`` is the log index at
-    which the proposal is judged. ``stamp_us`` is the leader's time stamp on the entry, the only time that guards may
-    use. ``voters`` are the principals whose vote signatures were verified before the proposal entered the log.
-    ``before`` is the project with the ends of its chains.
+    ``inputs`` is the Struct that the chart names for the transition, already converted. ``log_index`` is the log index
+    at which the proposal is evaluated. ``stamp_us`` is the leader's time stamp on the entry, which is the only time
+    that guards may use. ``voters`` are the principals whose vote signatures were verified before the proposal entered
+    the log. ``before`` is the project before the transition, including the ends of its hash chains.
     """
 
     project: str
     regions: ProjectRegions
-    registry: Registry
+    registry: SharedRegistry
     transition: Transition
     chart_hash: str
     inputs: Any
@@ -75,18 +79,18 @@ class Context(NamedTuple):
     voters: tuple[str, ...]
     trusting: bool
     chart_version: int = 1
-    before: Project = absent("")
+    before: Project = build_absent_project("")
 
     @property
     def now_ms(self) -> int:
-        """The stamp in milliseconds since 1970."""
+        """Return the leader's time stamp in milliseconds since 1970."""
         return self.stamp_us // 1000
 
     @property
     def roles(self) -> tuple[str, ...]:
-        """The signer's roles in this project: none for an unknown or revoked identity.
+        """Return the signer's roles in this project. An unknown or revoked identity has none.
 
-        An unsigned proposal gets the roles of an unknown signer. If it names a registered signer it gets no roles,
+        An unsigned proposal gets the roles of an unknown signer. If it names a registered signer, it gets no roles,
         because nothing proves that this signer sent it.
         """
         if self.trusting:
@@ -96,14 +100,16 @@ class Context(NamedTuple):
             return ()
         return identity.roles if not identity.projects or self.project in identity.projects else ()
 
-    def fresh(self, kind: str, subject: str) -> Known | None:
-        """The newest fact that has not expired at the stamp."""
+    def fresh(self, kind: str, subject: str) -> StoredFact | None:
+        """Return the newest fact of this kind and subject, or None if there is none or it has expired by the
+        leader's time stamp.
+        """
         known = self.registry.fact(kind, subject)
         return known if known is not None and known.expires_at > self.now_ms else None
 
 
 class Verdict(NamedTuple):
-    """A guard's answer: whether it holds, the reasons, and the digests of the facts it used."""
+    """Holds the result of a guard: whether it passed, its reasons, and the digests of the facts that it used."""
 
     ok: bool
     reasons: tuple[str, ...] = ()
@@ -111,12 +117,14 @@ class Verdict(NamedTuple):
 
 
 def passed(*reasons: str, facts: tuple[str, ...] = ()) -> Verdict:
-    """The guard holds; the reasons justify it in the Decision Record."""
+    """Build the verdict of a guard that passes. The reasons justify it in the Decision Record."""
     return Verdict(True, reasons, facts)
 
 
 def refused(*reasons: str, facts: tuple[str, ...] = ()) -> Verdict:
-    """The guard does not hold; each reason is a sentence that says what was found and what is needed."""
+    """Build the verdict of a guard that fails. Each reason is a sentence that says what was found and what is
+    needed.
+    """
     return Verdict(False, reasons, facts)
 
 
@@ -161,34 +169,36 @@ def _register(table: dict[str, Any], thing: Any) -> None:
     table[thing.__name__] = thing
 
 
-def judge(name: str, context: Context) -> GuardOutcome:
-    """Run one guard by name."""
+def run_guard(name: str, context: Context) -> GuardOutcome:
+    """Run the guard with this name and return its outcome."""
     verdict = GUARDS[name](context)
     return GuardOutcome(name, verdict.ok, verdict.reasons, verdict.facts)
 
 
-def bind(chart: Chart) -> None:
-    """Check that everything the chart names is registered.
+def check_chart_bindings(chart: Chart) -> None:
+    """Check that every guard, effect, choice and type of inputs that the chart names is registered.
 
     Raises:
-        ChartError: something is not; the text lists every such name.
+        ChartError: some are not. The message lists all of them.
     """
-    used = chart.names()
-    faults: list[str] = []
+    used = chart.collect_rule_names()
+    problems: list[str] = []
     for what, table in (("guard", GUARDS), ("effect", EFFECTS), ("choice", CHOICES), ("inputs", INPUTS)):
-        faults += [f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))]
-    for transition in () if faults else chart.transitions():
-        faults += [
+        problems += [
+            f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))
+        ]
+    for transition in () if problems else chart.transitions():
+        problems += [
             f"{transition.name}: {transition.inputs} has no {path}"
             for path in transition.logged
             if path.partition(".")[0] not in INPUTS[transition.inputs].__struct_fields__
         ]
         if transition.entry is not None:
-            places = (REGIONS[ProjectRegions][transition.region], INPUTS[transition.inputs])
-            faults += [
+            places = (REGION_TYPES[ProjectRegions][transition.region], INPUTS[transition.inputs])
+            problems += [
                 f"{transition.name}: {place.__name__} has no {name}"
                 for place, name in zip(places, transition.entry, strict=True)
                 if name not in place.__struct_fields__
             ]
-    if faults:
-        raise ChartError("; ".join(faults))
+    if problems:
+        raise ChartError("; ".join(problems))

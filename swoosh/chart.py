@@ -25,32 +25,35 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.settings import WINDOW_CLASSES
 
-_TOP = {"machine", "version", "tree", "gates", "project", "cluster"}
-_TRANSITION = {
+_TOP_LEVEL_KEYS = {"machine", "version", "tree", "gates", "project", "cluster"}
+_TRANSITION_KEYS = {
     "region", "creates", "from", "to", "also", "asks", "guards", "inputs", "entry", "unseen", "effect", "by", "window",
     "logged", "aliases", "erases", "why",
 }  # fmt: skip
-_DEFAULT_SIGNERS = ("proposer", "operator")
-_PARTS_SINCE = 3
-"""The first version under which a proposal may name a part of its project in place of HEAD (parts.py)."""
-_WHOOSH_DETAILS_SINCE = 6
-_OPERATOR_REVIEW_SINCE = 7
-_LICENSE_KEPT_SINCE = 4
-"""The first version under which the word of the license authority stays on the board of facts until a newer one."""
-_FIRST_RELEASED = "sha256-58b61bc8e6f4a696c0df3e24e7f16c7f35d0de7a2edd7c1770116034a9a9b0f7"
-"""The hash of the first released chart in stored logs. It also covered `why` and `tree`."""
-_FIRST_AS_HASHED_NOW = "sha256-9cedbaa4c6ab19d138ad6e2420b0ab58449a77bec802b1c32129b1c751138631"
+_DEFAULT_SIGNER_ROLES = ("proposer", "operator")
+_PART_HASHES_SINCE_VERSION = 3
+"""From this chart version on, a proposal may name the hash of a part of its project instead of HEAD (parts.py)."""
+_WHOOSH_DETAILS_SINCE_VERSION = 6
+_OPERATOR_REVIEW_SINCE_VERSION = 7
+_LICENSE_KEPT_SINCE_VERSION = 4
+"""From this chart version on, a fact from the license authority is kept until a newer one replaces it."""
+_FIRST_CHART_STORED_HASH = "sha256-58b61bc8e6f4a696c0df3e24e7f16c7f35d0de7a2edd7c1770116034a9a9b0f7"
+"""Stored logs identify the first released chart by this hash, which also covered `why` and `tree`."""
+_FIRST_CHART_COMPUTED_HASH = "sha256-9cedbaa4c6ab19d138ad6e2420b0ab58449a77bec802b1c32129b1c751138631"
 
 
 class Choice(NamedTuple):
-    """A target phase that a registered pure function picks from ``of``."""
+    """Names a registered pure function that picks the target phase of a transition from the phases in ``of``."""
 
     name: str
     of: tuple[str, ...]
 
 
-class Gate(NamedTuple):
-    """A hold that blocks transitions of some regions. It is checked before phases and guards."""
+class TransitionGate(NamedTuple):
+    """Blocks the transitions of some regions while other regions are in certain phases.
+
+    It is checked before phases and guards.
+    """
 
     name: str
     closed_while: dict[str, tuple[str, ...]]
@@ -60,13 +63,14 @@ class Gate(NamedTuple):
 
 
 class Transition(NamedTuple):
-    """One row of the chart. ``targets`` maps each source phase to the phase entered; with a choice it is empty.
+    """Describes one transition of the chart.
 
-    ``entry`` is the region's collection and the input that names what the transition concerns there; without it, that
-    is the region. ``unseen``: a caller need not have seen it. ``gates`` are those that may hold it, ``judged_by`` all
-    guards in the order they are judged: authorisation, the window, then the chart's own. ``logged`` names the inputs
-    that its WAL record shows; ``LIST.MEMBER`` stands for that member of each item of a list. One that ``erases`` may
-    replace every region.
+    ``targets`` maps each source phase to the phase that is entered, and is empty if there is a choice. ``entry`` names
+    a collection of the region and the input that selects the affected entries in it; without it, the whole region is
+    affected. ``unseen`` means that a caller need not have read the affected part. ``gates`` are the gates that may
+    block the transition. ``judged_by`` lists all guards in the order in which they run: authorisation, the window, then
+    the chart's own. ``logged`` names the inputs that its WAL record shows, where ``LIST.MEMBER`` means that field of
+    each item of a list. A transition with ``erases`` may replace every region.
     """
 
     name: str
@@ -86,14 +90,14 @@ class Transition(NamedTuple):
     window: str | None
     aliases: tuple[str, ...]
     why: str
-    gates: tuple[Gate, ...]
+    gates: tuple[TransitionGate, ...]
     judged_by: tuple[str, ...]
     logged: tuple[str, ...] = ()
     erases: bool = False
 
 
-class RegionShape(NamedTuple):
-    """The phases of one region."""
+class RegionPhases(NamedTuple):
+    """Lists the phases of one region, and says which are initial and final."""
 
     name: str
     initial: str
@@ -102,73 +106,75 @@ class RegionShape(NamedTuple):
 
 
 class Statechart(NamedTuple):
-    """Regions and transitions of one kind of document."""
+    """Holds the regions and transitions of either a project or the cluster."""
 
-    regions: dict[str, RegionShape]
+    regions: dict[str, RegionPhases]
     transitions: dict[str, Transition]
     spellings: dict[str, str]
 
-    def resolve(self, text: str) -> Transition | None:
-        """The transition ``text`` spells: canonical name or alias, case folded, ``-`` and ``_`` ignored."""
-        name = self.spellings.get(fold(text))
+    def find_transition(self, text: str) -> Transition | None:
+        """Find a transition by its canonical name or an alias, ignoring case, ``-`` and ``_``."""
+        name = self.spellings.get(normalize_name(text))
         return None if name is None else self.transitions[name]
 
 
 class Chart(NamedTuple):
-    """The whole statechart document.
+    """Holds the whole statechart document.
 
-    ``hash`` covers everything that decides, and is part of every log entry. ``others`` are the released charts that
-    the same build can judge by as well.
+    ``hash`` covers everything that affects decisions, and is part of every log entry. ``others`` are the other released
+    charts that this build can apply.
     """
 
     machine: str
     version: str
     tree: dict[str, Any]
-    gates: tuple[Gate, ...]
+    gates: tuple[TransitionGate, ...]
     project: Statechart
     cluster: Statechart
     hash: str
     others: tuple[Chart, ...] = ()
 
     @property
-    def knows_parts(self) -> bool:
-        """Whether a proposal may name a part of its project in place of HEAD."""
-        return int(self.version) >= _PARTS_SINCE
+    def supports_part_hashes(self) -> bool:
+        """Return whether a proposal may name the hash of a part of its project instead of HEAD."""
+        return int(self.version) >= _PART_HASHES_SINCE_VERSION
 
     @property
-    def keeps_license(self) -> bool:
-        """Whether facts about licenses are never outdated."""
-        return int(self.version) >= _LICENSE_KEPT_SINCE
+    def keeps_license_facts(self) -> bool:
+        """Return whether facts about licenses are exempt from being removed as outdated."""
+        return int(self.version) >= _LICENSE_KEPT_SINCE_VERSION
 
     @property
     def keeps_whoosh_details(self) -> bool:
-        """Whether tasks keep the labels and priority of an issue and the text of any result, and take late results."""
-        return int(self.version) >= _WHOOSH_DETAILS_SINCE
+        """Return whether tasks keep an issue's labels and priority and the text of any result, and accept late
+        results.
+        """
+        return int(self.version) >= _WHOOSH_DETAILS_SINCE_VERSION
 
     @property
     def lets_operators_review(self) -> bool:
-        """Whether an operator may judge any task of a council, and the setting council_review exists."""
-        return int(self.version) >= _OPERATOR_REVIEW_SINCE
+        """Return whether an operator may review any task of a council, and the setting council_review exists."""
+        return int(self.version) >= _OPERATOR_REVIEW_SINCE_VERSION
 
-    def every(self) -> tuple[Chart, ...]:
-        """All charts of the build: this one first."""
+    def list_all_charts(self) -> tuple[Chart, ...]:
+        """Return all charts of this build, beginning with this one."""
         return (self, *self.others)
 
-    def find(self, chart_hash: str) -> Chart | None:
-        """The chart with this hash, or None if the build lacks it."""
-        return next((chart for chart in self.every() if chart.hash == chart_hash), None)
+    def find_by_hash(self, chart_hash: str) -> Chart | None:
+        """Return the chart with this hash, or None if this build does not have it."""
+        return next((chart for chart in self.list_all_charts() if chart.hash == chart_hash), None)
 
-    def of(self, project_id: str) -> Statechart:
-        """The statechart that governs a project id."""
+    def get_statechart(self, project_id: str) -> Statechart:
+        """Return the cluster's statechart for the cluster's id, and the project statechart for any other id."""
         return self.cluster if project_id == CLUSTER else self.project
 
     def transitions(self) -> Iterator[Transition]:
-        """Every transition, projects' first."""
+        """Yield every transition, first those of projects and then those of the cluster."""
         yield from self.project.transitions.values()
         yield from self.cluster.transitions.values()
 
-    def names(self) -> dict[str, set[str]]:
-        """The functions and types the chart names, by kind."""
+    def collect_rule_names(self) -> dict[str, set[str]]:
+        """Collect the names of the guards, effects, choices and input types that the chart uses, grouped by kind."""
         every = list(self.transitions())
         return {
             "guard": {"authorised", "window_open"} | {name for t in every for name in t.guards},
@@ -178,42 +184,50 @@ class Chart(NamedTuple):
         }
 
 
-def fold(text: str) -> str:
-    """The form in which names are compared: upper case, without ``-`` and ``_``."""
+def normalize_name(text: str) -> str:
+    """Normalize a name for comparison: convert it to upper case, and remove ``-`` and ``_``."""
     return text.upper().replace("-", "").replace("_", "")
 
 
 @lru_cache(maxsize=16)
 def load_chart(text: str) -> Chart:
-    """The chart of a YAML document. The latest ones are remembered, because a process loads them in many places.
+    """Load a chart from a YAML document. Recent results are cached, because a process loads charts in many places.
 
     Raises:
-        ChartError: every fault of shape or meaning, in one text.
+        ChartError: the chart is invalid. The message lists every error in its structure or meaning.
     """
-    document = strict_yaml(text, "statechart")
-    if not isinstance(document, dict) or set(document) != _TOP:
-        raise ChartError(f"statechart needs exactly {sorted(_TOP)} at the top")
+    document = parse_strict_yaml(text, "statechart")
+    if not isinstance(document, dict) or set(document) != _TOP_LEVEL_KEYS:
+        raise ChartError(f"statechart needs exactly {sorted(_TOP_LEVEL_KEYS)} at the top")
     try:
-        gates = tuple(_gate(gate) for gate in document["gates"])
+        gates = tuple(_parse_gate(gate) for gate in document["gates"])
         chart = Chart(
             machine=str(document["machine"]),
             version=str(document["version"]),
             tree=document["tree"],
             gates=gates,
-            project=_statechart(document["project"], gates),
-            cluster=_statechart(document["cluster"], ()),
-            hash=_hash(document),
+            project=_parse_statechart(document["project"], gates),
+            cluster=_parse_statechart(document["cluster"], ()),
+            hash=_compute_chart_hash(document),
         )
-        faults = [*_faults(chart.project), *_faults(chart.cluster), *_gate_faults(chart), *_tree_faults(chart)]
+        problems = [
+            *_find_statechart_errors(chart.project),
+            *_find_statechart_errors(chart.cluster),
+            *_find_gate_errors(chart),
+            *_find_tree_errors(chart),
+        ]
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise ChartError(f"statechart is misshapen: {type(error).__name__} {error}") from None
-    if faults:
-        raise ChartError("; ".join(faults))
+    if problems:
+        raise ChartError("; ".join(problems))
     return chart
 
 
-def lost_phases(old: Chart, new: Chart) -> list[str]:
-    """``region.PHASE`` of all that ``new`` lacks. A project that is in such a phase could never leave it."""
+def find_removed_phases(old: Chart, new: Chart) -> list[str]:
+    """List, as ``region.PHASE``, the phases of ``old`` that ``new`` lacks.
+
+    A project in such a phase could never leave it.
+    """
     return [
         f"{name}.{phase}"
         for before, after in ((old.project, new.project), (old.cluster, new.cluster))
@@ -223,33 +237,33 @@ def lost_phases(old: Chart, new: Chart) -> list[str]:
     ]
 
 
-def _hash(document: Mapping[str, Any]) -> str:
-    """The hash of everything that decides: not of `why`, which explains, nor of `tree`, which is drawn."""
+def _compute_chart_hash(document: Mapping[str, Any]) -> str:
+    """Hash everything that affects decisions. Leave out `why`, which only explains, and `tree`, which is only drawn."""
     deciding = {name: part for name, part in document.items() if name != "tree"}
     for kind in ("project", "cluster"):
         rows = document[kind]["transitions"].items()
         transitions = {name: {key: value for key, value in row.items() if key != "why"} for name, row in rows}
         deciding[kind] = {**document[kind], "transitions": transitions}
     found = digest("chart", deciding)
-    return _FIRST_RELEASED if found == _FIRST_AS_HASHED_NOW else found
+    return _FIRST_CHART_STORED_HASH if found == _FIRST_CHART_COMPUTED_HASH else found
 
 
-NODES_MAX = 10_000
-"""libyaml ends the process if about ten times as many lie in each other."""
+YAML_NODES_MAX = 10_000
+"""Limits the lists and mappings of a document. libyaml crashes the process if about ten times as many are nested."""
 
 
-def strict_yaml(text: str, what: str) -> Any:
+def parse_strict_yaml(text: str, what: str) -> Any:
     """Parse a YAML document strictly. ``what`` names the document in the error text.
 
     Raises:
         ChartError: it is empty, does not parse, or has a duplicate key; the text names the line.
     """
-    if sum(map(text.count, ("[", "{", "- ", "? "))) > NODES_MAX:
-        raise ChartError(f"{what} has more than {NODES_MAX} lists and mappings")
+    if sum(map(text.count, ("[", "{", "- ", "? "))) > YAML_NODES_MAX:
+        raise ChartError(f"{what} has more than {YAML_NODES_MAX} lists and mappings")
     try:
-        found = _StrictLoader(text).get_single_data()
+        found = _StrictYamlLoader(text).get_single_data()
     except yaml.YAMLError as error:
-        raise ChartError(f"{what} does not parse: {_fault(text, error)}") from None
+        raise ChartError(f"{what} does not parse: {_describe_yaml_error(text, error)}") from None
     except RecursionError:
         raise ChartError(f"{what} does not parse: it is nested too deeply") from None
     if found is None:
@@ -257,8 +271,8 @@ def strict_yaml(text: str, what: str) -> Any:
     return found
 
 
-def _fault(text: str, error: yaml.YAMLError) -> str:
-    """What is wrong, and in which line."""
+def _describe_yaml_error(text: str, error: yaml.YAMLError) -> str:
+    """Describe a YAML error, with its line number if that is known."""
     if isinstance(error, yaml.reader.ReaderError):
         return f"line {text.count(chr(10), 0, error.position) + 1}: {error.reason}"
     if not isinstance(error, yaml.MarkedYAMLError) or error.problem_mark is None:
@@ -268,8 +282,11 @@ def _fault(text: str, error: yaml.YAMLError) -> str:
     return f"line {mark.line + 1}: {'indent with spaces, not with a tab' if is_tab else error.problem}"
 
 
-class _StrictLoader(yaml.CSafeLoader):
-    """Refuses duplicate keys. Uses libyaml's parser, which is ten times as fast: every start waits for it."""
+class _StrictYamlLoader(yaml.CSafeLoader):
+    """Loads YAML and refuses duplicate keys.
+
+    It uses libyaml's parser, which is ten times as fast, because every start waits for it.
+    """
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
         try:
@@ -287,24 +304,24 @@ class _StrictLoader(yaml.CSafeLoader):
         return super().construct_mapping(node, deep=deep)
 
 
-def _statechart(document: Mapping[str, Any], gates: tuple[Gate, ...]) -> Statechart:
+def _parse_statechart(document: Mapping[str, Any], gates: tuple[TransitionGate, ...]) -> Statechart:
     regions = {
-        name: RegionShape(name, body["initial"], tuple(body["phases"]), tuple(body.get("final", ())))
+        name: RegionPhases(name, body["initial"], tuple(body["phases"]), tuple(body.get("final", ())))
         for name, body in document["regions"].items()
     }
-    transitions = {name: _transition(name, body, gates) for name, body in document["transitions"].items()}
+    transitions = {name: _parse_transition(name, body, gates) for name, body in document["transitions"].items()}
     spellings: dict[str, str] = {}
     for transition in transitions.values():
         for spelling in (transition.name, *transition.aliases):
-            other = spellings.setdefault(fold(spelling), transition.name)
+            other = spellings.setdefault(normalize_name(spelling), transition.name)
             if other != transition.name:
                 raise ChartError(f"{spelling} spells both {other} and {transition.name}")
     return Statechart(regions, transitions, spellings)
 
 
-def _transition(name: str, body: Mapping[str, Any], gates: tuple[Gate, ...]) -> Transition:
-    if set(body) - _TRANSITION:
-        raise ChartError(f"{name}: unknown members {sorted(set(body) - _TRANSITION)}")
+def _parse_transition(name: str, body: Mapping[str, Any], gates: tuple[TransitionGate, ...]) -> Transition:
+    if set(body) - _TRANSITION_KEYS:
+        raise ChartError(f"{name}: unknown members {sorted(set(body) - _TRANSITION_KEYS)}")
     to, sources = body["to"], tuple(body["from"])
     choice = Choice(to["choice"], tuple(to["of"])) if isinstance(to, dict) and "choice" in to else None
     targets = {} if choice else dict(to) if isinstance(to, dict) else dict.fromkeys(sources, to)
@@ -327,7 +344,7 @@ def _transition(name: str, body: Mapping[str, Any], gates: tuple[Gate, ...]) -> 
         entry=entry,
         unseen=body.get("unseen", False),
         effect=body.get("effect"),
-        by=tuple(body.get("by", _DEFAULT_SIGNERS)),
+        by=tuple(body.get("by", _DEFAULT_SIGNER_ROLES)),
         window=window,
         aliases=tuple(body.get("aliases", ())),
         why=body["why"],
@@ -338,8 +355,8 @@ def _transition(name: str, body: Mapping[str, Any], gates: tuple[Gate, ...]) -> 
     )
 
 
-def _gate(body: Mapping[str, Any]) -> Gate:
-    return Gate(
+def _parse_gate(body: Mapping[str, Any]) -> TransitionGate:
+    return TransitionGate(
         name=body["name"],
         closed_while={region: tuple(phases) for region, phases in body["closed_while"].items()},
         blocks=frozenset(body["blocks"]),
@@ -348,14 +365,14 @@ def _gate(body: Mapping[str, Any]) -> Gate:
     )
 
 
-def _faults(chart: Statechart) -> Iterator[str]:
+def _find_statechart_errors(chart: Statechart) -> Iterator[str]:
     for transition in chart.transitions.values():
-        yield from _transition_faults(transition, chart.regions)
+        yield from _find_transition_errors(transition, chart.regions)
     for region in chart.regions.values():
-        yield from _phase_faults(region, chart.transitions)
+        yield from _find_phase_errors(region, chart.transitions)
 
 
-def _transition_faults(transition: Transition, regions: Mapping[str, RegionShape]) -> Iterator[str]:
+def _find_transition_errors(transition: Transition, regions: Mapping[str, RegionPhases]) -> Iterator[str]:
     named = [(transition.region, (*transition.sources, *transition.targets, *transition.targets.values()))]
     named += [(region, (phase,)) for region, phase in transition.also.items()]
     named += list(transition.asks.items())
@@ -374,8 +391,8 @@ def _transition_faults(transition: Transition, regions: Mapping[str, RegionShape
         yield f"{transition.name}: a guard is listed twice"
 
 
-def _phase_faults(region: RegionShape, transitions: Mapping[str, Transition]) -> Iterator[str]:
-    edges = [edge for transition in transitions.values() for edge in moves(transition, region)]
+def _find_phase_errors(region: RegionPhases, transitions: Mapping[str, Transition]) -> Iterator[str]:
+    edges = [edge for transition in transitions.values() for edge in iter_phase_changes(transition, region)]
     reached, frontier = {region.initial}, [region.initial]
     while frontier:
         phase = frontier.pop()
@@ -391,8 +408,8 @@ def _phase_faults(region: RegionShape, transitions: Mapping[str, Transition]) ->
             yield f"{region.name}: phase {phase} cannot be left and is not final"
 
 
-def moves(transition: Transition, region: RegionShape) -> Iterator[tuple[str, str]]:
-    """(source, target) of every move of ``region`` that a transition can make."""
+def iter_phase_changes(transition: Transition, region: RegionPhases) -> Iterator[tuple[str, str]]:
+    """Yield the source and target phase of every change that the transition can make in ``region``."""
     if transition.region == region.name:
         yield from transition.targets.items()
         if transition.choice:
@@ -401,7 +418,7 @@ def moves(transition: Transition, region: RegionShape) -> Iterator[tuple[str, st
         yield region.initial, transition.also[region.name]
 
 
-def _gate_faults(chart: Chart) -> Iterator[str]:
+def _find_gate_errors(chart: Chart) -> Iterator[str]:
     regions, transitions = chart.project.regions, chart.project.transitions
     for gate in chart.gates:
         for region, phases in gate.closed_while.items():
@@ -413,8 +430,8 @@ def _gate_faults(chart: Chart) -> Iterator[str]:
             yield f"gate {gate.name}: unknown transitions {sorted(gate.exempt - set(transitions))}"
 
 
-def _tree_faults(chart: Chart) -> Iterator[str]:
-    named = dict(_tree_regions(chart.tree))
+def _find_tree_errors(chart: Chart) -> Iterator[str]:
+    named = dict(_iter_tree_regions(chart.tree))
     for node, region in named.items():
         if region not in chart.project.regions:
             yield f"tree node {node}: unknown region {region}"
@@ -423,8 +440,8 @@ def _tree_faults(chart: Chart) -> Iterator[str]:
         yield f"the tree lacks {sorted(top_level - set(chart.tree))}, which the lifecycle region rests in"
 
 
-def _tree_regions(tree: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _iter_tree_regions(tree: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     for node, body in tree.items():
         if "region" in body:
             yield node, body["region"]
-        yield from _tree_regions(body.get("children", {}))
+        yield from _iter_tree_regions(body.get("children", {}))

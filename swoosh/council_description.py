@@ -6,12 +6,12 @@ from collections.abc import Iterable
 
 from swoosh import limits, retry_hints, windows
 from swoosh.board_council import Attendance, BoardCouncil, Opening, Seat
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.settings import WINDOW_CLASSES
-from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, control
+from swoosh.state import BoardTask, Claim, Council, Member, ProjectRegions, derive_control_flags
 
 
-def describe_council(regions: ProjectRegions, registry: Registry, now_ms: int) -> BoardCouncil | None:
+def describe_council(regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> BoardCouncil | None:
     """Return the project's council at ``now_ms``, or None unless it has one that works on the board."""
     council, ingestion, environment = regions.council, regions.ingestion, regions.environment
     if not council.board:
@@ -19,7 +19,7 @@ def describe_council(regions: ProjectRegions, registry: Registry, now_ms: int) -
     plan, roles = regions.execution.plan, council.planned_roles or regions.meta.planned_roles
     pins = (ingestion.content_hash, council.member_set_hash, environment.environment_hash)
     is_open = regions.lifecycle.phase in ("PROJECT_LIFECYCLE", "EXECUTION")
-    approvers = (by for _, task in regions.tasks.entries.where(_has_approvals) for by in task.verdicts)
+    approvers = (by for _, task in regions.tasks.entries.iter_matching(_has_approvals) for by in task.verdicts)
     return BoardCouncil(
         now_ms=now_ms,
         phase=regions.execution.phase,
@@ -29,7 +29,7 @@ def describe_council(regions: ProjectRegions, registry: Registry, now_ms: int) -
         plan=(plan and plan.board) or None,
         pending=regions.results.ended[-1].pending if regions.results.ended and plan is None else (),
         deadline_ms=plan.deadline_ms if plan else 0,
-        is_held=not is_open or regions.policy.quarantined or control(regions)["Paused"],
+        is_held=not is_open or regions.policy.quarantined or derive_control_flags(regions)["Paused"],
         is_quarantined=regions.policy.quarantined,
         is_recovering=regions.recovery.phase == "RECOVERY",
         has_election_begun=council.phase != "PLAN_ROLES",
@@ -66,13 +66,13 @@ def _has_approvals(task: BoardTask) -> bool:
     return task.state == "DONE" and bool(task.verdicts)
 
 
-def _list_revoked(principals: Iterable[str], registry: Registry) -> tuple[str, ...]:
+def _list_revoked(principals: Iterable[str], registry: SharedRegistry) -> tuple[str, ...]:
     known = registry.cluster.identities.entries
     return tuple(sorted(each for each in set(principals) if each in known and known[each].revoked))
 
 
 def _list_seats(
-    regions: ProjectRegions, required: tuple[str, ...], registry: Registry, now_ms: int
+    regions: ProjectRegions, required: tuple[str, ...], registry: SharedRegistry, now_ms: int
 ) -> tuple[Seat, ...]:
     council, seats = regions.council, []
     certified = {each.role: Claim(each.agent, each.principal) for each in list_certified(council)}
@@ -96,15 +96,15 @@ def _list_seats(
     return tuple(seats)
 
 
-def _find_opening(window_class: str, regions: ProjectRegions, registry: Registry, now_ms: int) -> Opening:
+def _find_opening(window_class: str, regions: ProjectRegions, registry: SharedRegistry, now_ms: int) -> Opening:
     """Return the window of a time class. Where callers choose the windows, each cycle has one."""
-    active, current = regions.execution.active_window_id, windows.current(registry, now_ms)
+    active, current = regions.execution.active_window_id, windows.find_current_window(registry, now_ms)
     window_id = active if window_class == "reverb" else current.id if current else f"cycle-{regions.cycle}"
-    return Opening(window_id, retry_hints.until_open_ms(window_class, active, registry, now_ms))
+    return Opening(window_id, retry_hints.compute_ms_until_open(window_class, active, registry, now_ms))
 
 
-def _find_next_window(active: str, registry: Registry, now_ms: int) -> Opening:
-    current = windows.current(registry, now_ms)
+def _find_next_window(active: str, registry: SharedRegistry, now_ms: int) -> Opening:
+    current = windows.find_current_window(registry, now_ms)
     window_id = current.id if current else f"after-{active}"[: limits.WINDOW_ID_CHARS_MAX]
-    is_new = windows.renewed(window_id, active, registry, now_ms).ok
-    return Opening(window_id, 0 if is_new else retry_hints.until_next_window_ms(registry, now_ms))
+    is_new = windows.check_window_is_new(window_id, active, registry, now_ms).ok
+    return Opening(window_id, 0 if is_new else retry_hints.compute_ms_until_next_window(registry, now_ms))

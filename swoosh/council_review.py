@@ -7,7 +7,7 @@ have no seat and no verdict.
 from __future__ import annotations
 
 from swoosh import quorum
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.settings import REVIEW_OPTIONAL
 from swoosh.state import ProjectRegions, Task, Verdict
 
@@ -15,9 +15,9 @@ APPROVE, REJECT = "approve", "reject"
 
 
 class CouncilReview:
-    """The review of one project's plan, under the settings in force."""
+    """Evaluates the verdicts on the tasks of one project's plan, under the current settings."""
 
-    def __init__(self, project_id: str, regions: ProjectRegions, registry: Registry) -> None:
+    def __init__(self, project_id: str, regions: ProjectRegions, registry: SharedRegistry) -> None:
         self._project_id, self._registry = project_id, registry
         identities = registry.cluster.identities.entries
         self.seats = {
@@ -30,33 +30,39 @@ class CouncilReview:
         self._threshold: int = registry.setting("approval_threshold")
 
     def is_approved(self, task: Task) -> bool:
-        """Whether the task may be delivered."""
-        if verdict := self.operators_verdict(task):
+        """Return whether the task has passed the review and may be delivered."""
+        if verdict := self.find_operator_verdict(task):
             return verdict.verdict == APPROVE
-        return self.count(task, APPROVE) >= self.needed(task) or self.passes_unreviewed(task)
+        return self.count(task, APPROVE) >= self.needed(task) or self.passes_without_review(task)
 
     def is_rejected(self, task: Task) -> bool:
-        """Whether the task must be opened again. If reviews are optional, nobody has to reject an unfinished task."""
-        if verdict := self.operators_verdict(task):
+        """Return whether the task must be reopened.
+
+        If reviews are optional, an unfinished task needs no explicit rejection.
+        """
+        if verdict := self.find_operator_verdict(task):
             return verdict.verdict == REJECT
         return self.count(task, REJECT) >= self.needed(task) or (self.is_optional and task.state != "DONE")
 
-    def passes_unreviewed(self, task: Task) -> bool:
-        """Whether a finished task needs no approvals, because reviews are optional and no member has rejected it."""
+    def passes_without_review(self, task: Task) -> bool:
+        """Return whether a finished task needs no approvals, because reviews are optional and no member has
+        rejected it.
+        """
         return self.is_optional and task.state == "DONE" and not self.count(task, REJECT)
 
     def has_verdict(self, task: Task) -> bool:
-        """Whether anybody whose verdict counts has judged the task."""
-        return bool(self.operators_verdict(task) or self.count(task, APPROVE) or self.count(task, REJECT))
+        """Return whether the task has at least one verdict that counts."""
+        return bool(self.find_operator_verdict(task) or self.count(task, APPROVE) or self.count(task, REJECT))
 
     def has_reviewers_left(self, task: Task) -> bool:
-        """Whether a member other than its owner has yet to judge the task."""
+        """Return whether a member other than the task's owner has yet to review it."""
         return any(principal != task.owner and principal not in task.verdicts for principal in self.seats)
 
-    def operators_verdict(self, task: Task) -> Verdict | None:
-        """The verdict of somebody who is still an operator of the project, if there is one.
+    def find_operator_verdict(self, task: Task) -> Verdict | None:
+        """Return the verdict of someone who is still an operator of the project, or None.
 
-        Before statechart 7, such a verdict had no mark. It is recognised by coming from somebody without a seat.
+        Before statechart 7, such a verdict was not marked. It is recognised by coming from someone who is not a member
+        of the council.
         """
         for principal, verdict in sorted(task.verdicts.items()):
             if (verdict.by_operator or principal not in self.seats) and self._is_operator(principal):
@@ -64,12 +70,12 @@ class CouncilReview:
         return None
 
     def needed(self, task: Task) -> int:
-        """How many members' verdicts decide the task: the setting approval_threshold, or else a majority."""
+        """Return how many members' verdicts decide the task: the setting approval_threshold, or else a majority."""
         reviewers = max(1, len(self.seats) - (task.owner in self.seats))
         return min(self._threshold or quorum.majority(reviewers), reviewers)
 
     def count(self, task: Task, kind: str) -> int:
-        """How many members other than its owner have given the task this kind of verdict."""
+        """Count the members, other than the task's owner, who have given it this kind of verdict."""
         return sum(
             verdict.verdict == kind and principal != task.owner and principal in self.seats
             for principal, verdict in task.verdicts.items()
@@ -77,7 +83,7 @@ class CouncilReview:
 
     def tally(self, name: str, task: Task, kind: str) -> str:
         """Say how many of the needed verdicts of this kind a task has."""
-        if verdict := self.operators_verdict(task):
+        if verdict := self.find_operator_verdict(task):
             return f"an operator has {'approved' if verdict.verdict == APPROVE else 'rejected'} task {name}"
         what = "approvals" if kind == APPROVE else "rejections"
         return f"task {name} has {self.count(task, kind)} of the {self.needed(task)} {what} it needs"

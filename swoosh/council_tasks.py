@@ -1,4 +1,4 @@
-"""The tasks of a council as people see them: those of the running plan, and the finished ones of earlier plans.
+"""Lists the tasks of a council for display: those of the running plan, and the finished ones of earlier plans.
 
 `GET /council/tasks` serves these rows to the page and the commands. No rule reads them.
 """
@@ -11,17 +11,17 @@ from enum import StrEnum
 import msgspec
 
 from swoosh import canonical
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.council_review import CouncilReview
-from swoosh.hashing import digest_hex, hash_of_entries
-from swoosh.principal import WHOOSH_CALLER
+from swoosh.hashing import compute_hex_digest, hash_entries
+from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.state import ProjectRegions, Task
 
 _RESULT_ID_DIGITS = 16
 
 
-class Stage(StrEnum):
-    """How far a task has come. Lists show the stages in this order."""
+class CouncilTaskStage(StrEnum):
+    """Says how far a council's task has progressed. Lists show the stages in this order."""
 
     IN_REVIEW = "in review"
     """Its plan is in REVIEW, and the task is not decided yet."""
@@ -37,8 +37,8 @@ class Stage(StrEnum):
     """It was done, but an operator dropped its plan before the delivery."""
 
 
-class GivenVerdict(msgspec.Struct, frozen=True):
-    """A verdict, and the name of who gave it."""
+class ReviewerVerdict(msgspec.Struct, frozen=True):
+    """Holds a verdict, its reason, and the name of the reviewer who gave it."""
 
     by: str
     verdict: str
@@ -46,30 +46,34 @@ class GivenVerdict(msgspec.Struct, frozen=True):
 
 
 class CouncilTask(msgspec.Struct, frozen=True):
-    """One task.
+    """Describes one task of a council for display.
 
     Attributes:
-        result_id: differs for each result of each task, so that a verdict can name what the reviewer has read.
-        part_hash: the hash on which a step about a task of the running plan is based.
-        can_be_judged: whether an operator may give a verdict once the review window is open.
+        result_id: differs for each result of each task, so that a verdict can name the result that the reviewer has
+            read.
+        part_hash: is the hash on which a proposal about a task of the running plan is based.
+        can_be_judged: says whether an operator may give a verdict once the review window is open.
     """
 
     id: str
     title: str
     cycle: int
-    stage: Stage
+    stage: CouncilTaskStage
     agent: str
     result: str
     evidence: str
-    verdicts: tuple[GivenVerdict, ...]
+    verdicts: tuple[ReviewerVerdict, ...]
     rejections: tuple[str, ...]
     result_id: str
     part_hash: str
     can_be_judged: bool
 
 
-class CouncilTasks(msgspec.Struct, frozen=True):
-    """Some of a council's ``total`` tasks. ``removed`` counts those that have left after the retention period."""
+class CouncilTaskPage(msgspec.Struct, frozen=True):
+    """Holds one page of a council's ``total`` tasks.
+
+    ``removed`` counts the tasks that were removed after the retention period.
+    """
 
     tasks: tuple[CouncilTask, ...]
     total: int
@@ -79,41 +83,42 @@ class CouncilTasks(msgspec.Struct, frozen=True):
 class CouncilTaskList:
     """Lists the tasks of one project's council."""
 
-    def __init__(self, project_id: str, regions: ProjectRegions, registry: Registry) -> None:
+    def __init__(self, project_id: str, regions: ProjectRegions, registry: SharedRegistry) -> None:
         self._regions, self._registry = regions, registry
         self._review = CouncilReview(project_id, regions, registry)
         self._agents = {member.principal: member.agent for member in regions.council.members}
 
-    def sort_keys(self) -> Iterator[tuple[int, int, str]]:
+    def iter_sort_keys(self) -> Iterator[tuple[int, int, str]]:
         """Yield a key for each task, with its id last. The newest cycle comes first, and in it the earliest stage."""
-        rank = {stage: number for number, stage in enumerate(Stage)}
+        rank = {stage: number for number, stage in enumerate(CouncilTaskStage)}
         for name, task in self._regions.execution.tasks.entries():
-            yield -self._regions.cycle, rank[self._stage(task)], name
+            yield -self._regions.cycle, rank[self._determine_stage(task)], name
         for name, finished in self._regions.results.entries.entries():
             yield -finished.cycle, 0, name
 
     def get(self, name: str) -> CouncilTask | None:
         """Return the task with this id, if there is one."""
         if task := self._regions.execution.tasks.get(name):
-            return self._row(name, task, self._regions.cycle, self._stage(task))
+            return self._build_task_row(name, task, self._regions.cycle, self._determine_stage(task))
         if finished := self._regions.results.entries.get(name):
-            stage = Stage.DELIVERED if finished.delivered else Stage.PLAN_DROPPED
-            return self._row(name, finished.task, finished.cycle, stage)
+            stage = CouncilTaskStage.DELIVERED if finished.delivered else CouncilTaskStage.PLAN_DROPPED
+            return self._build_task_row(name, finished.task, finished.cycle, stage)
         return None
 
-    def _stage(self, task: Task) -> Stage:
+    def _determine_stage(self, task: Task) -> CouncilTaskStage:
         phase = self._regions.execution.phase
         if phase == "REVERB":
-            return Stage.ACCEPTED
+            return CouncilTaskStage.ACCEPTED
         if phase != "REVIEW":
-            return Stage(task.state.lower())
+            return CouncilTaskStage(task.state.lower())
         if self._review.is_approved(task):
-            return Stage.ACCEPTED
-        return Stage.REJECTED if self._review.is_rejected(task) else Stage.IN_REVIEW
+            return CouncilTaskStage.ACCEPTED
+        return CouncilTaskStage.REJECTED if self._review.is_rejected(task) else CouncilTaskStage.IN_REVIEW
 
-    def _row(self, name: str, task: Task, cycle: int, stage: Stage) -> CouncilTask:
+    def _build_task_row(self, name: str, task: Task, cycle: int, stage: CouncilTaskStage) -> CouncilTask:
         verdicts = (
-            GivenVerdict(self._name(by), each.verdict, each.reason) for by, each in sorted(task.verdicts.items())
+            ReviewerVerdict(self._get_display_name(by), each.verdict, each.reason)
+            for by, each in sorted(task.verdicts.items())
         )
         result, evidence = (task.result or "", task.evidence) if task.state == "DONE" else ("", "")
         occasion = canonical.encode([name, cycle, task.releases, task.state])
@@ -122,16 +127,18 @@ class CouncilTaskList:
             title=task.title,
             cycle=cycle,
             stage=stage,
-            agent=self._name(task.owner),
+            agent=self._get_display_name(task.owner),
             result=result,
             evidence=evidence,
             verdicts=tuple(verdicts),
             rejections=task.rejections,
-            result_id=digest_hex("result", occasion)[:_RESULT_ID_DIGITS],
-            part_hash=hash_of_entries({name: task}),
+            result_id=compute_hex_digest("result", occasion)[:_RESULT_ID_DIGITS],
+            part_hash=hash_entries({name: task}),
             can_be_judged=cycle == self._regions.cycle and self._regions.execution.phase == "REVIEW",
         )
 
-    def _name(self, principal: str) -> str:
+    def _get_display_name(self, principal: str) -> str:
         identity = self._registry.cluster.identities.entries.get(principal)
-        return self._agents.get(principal) or (identity.name if identity else principal.removeprefix(WHOOSH_CALLER))
+        return self._agents.get(principal) or (
+            identity.name if identity else principal.removeprefix(WHOOSH_CALLER_PREFIX)
+        )

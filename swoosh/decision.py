@@ -1,4 +1,4 @@
-"""DecisionRecord: the BUBBLE record of an accepted transition (Brief §9), derived from its WAL record alone.
+"""Derives the Decision Record (BUBBLE) of an accepted transition from its WAL record alone (Brief §9).
 
 Every replica holds identical bytes, so any node can serve the record, and any leader can deliver it.
 """
@@ -12,17 +12,19 @@ from typing import Any
 import msgspec
 
 from swoosh import canonical
-from swoosh.addresses import COMPONENT
-from swoosh.hashing import PREFIX, digest_hex
+from swoosh.addresses import COMPONENT_CHARS
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest
 from swoosh.wal import WalRecord
 
-SCHEMA = "swoosh.dr.v1"
-REDACTED = "[REDACTED]"
+DECISION_RECORD_SCHEMA = "swoosh.dr.v1"
+REDACTED_PLACEHOLDER = "[REDACTED]"
 
 
 class DecisionRecord(msgspec.Struct, frozen=True):
-    """A decision: the signer, the transition, and the guards that allowed it. ``dr_id`` is the typed hash of the record
-    without ``dr_id`` itself."""
+    """Records a decision: the signer, the transition, and the guards that allowed it.
+
+    ``dr_id`` is the typed hash of the record without ``dr_id`` itself.
+    """
 
     schema: str
     dr_id: str
@@ -49,28 +51,32 @@ class DecisionRecord(msgspec.Struct, frozen=True):
     redactions: tuple[str, ...]
 
 
-def derive(record: WalRecord, record_hash: str, prev_dr: str, redactions: Sequence[str] = ()) -> DecisionRecord:
-    """The Decision Record of ``record``; see ``encoded``."""
-    return encoded(record, record_hash, prev_dr, redactions)[0]
+def derive_decision_record(
+    record: WalRecord, record_hash: str, prev_dr: str, redactions: Sequence[str] = ()
+) -> DecisionRecord:
+    """Derive the Decision Record from a WAL record. ``derive_and_encode_record`` explains the arguments."""
+    return derive_and_encode_record(record, record_hash, prev_dr, redactions)[0]
 
 
-def encoded(
+def derive_and_encode_record(
     record: WalRecord, record_hash: str, prev_dr: str, redactions: Sequence[str] = ()
 ) -> tuple[DecisionRecord, bytes]:
-    """The Decision Record of ``record``, and its bytes. ``prev_dr`` is the project's record before it, or empty.
+    """Derive the Decision Record from a WAL record, and return it with its encoded bytes.
 
-    ``redactions`` are paths of texts to replace; ``guards.*.reasons`` means every guard's. The justification is made
-    from the guards' reasons, so redacted reasons are missing there too.
+    ``prev_dr`` is the project's previous Decision Record, or empty.
+
+    ``redactions`` are the paths of texts to replace, where ``guards.*.reasons`` means the reasons of every guard. The
+    justification is built from the guards' reasons, so redacted reasons are missing there too.
     """
     fields: dict[str, Any] = {
-        "schema": SCHEMA,
-        "ucxl_address": ucxl_address(record.project, record.seq),
+        "schema": DECISION_RECORD_SCHEMA,
+        "ucxl_address": format_ucxl_address(record.project, record.seq),
         "index": record.index,
         "term": record.term,
         "project": record.project,
         "transition": record.transition_name,
         "region": record.region,
-        "op_class": op_class(record.idem_key),
+        "op_class": extract_op_class(record.idem_key),
         "state_pre_hash": record.state_pre_hash,
         "state_post_hash": record.state_post_hash,
         "inputs_hash": record.inputs_hash,
@@ -85,57 +91,59 @@ def encoded(
         "record_hash": record_hash,
         "prev_dr": prev_dr,
     }
-    paths = [path for given in redactions for path in _spelled_out(given, fields["guards"])]
-    applied = {path for path in paths if path != "justification" and _redact(fields, path.split("."))}
-    fields["justification"] = _justification(record.transition_name, fields["guards"])
-    if "justification" in paths and _redact(fields, ["justification"]):
+    paths = [path for given in redactions for path in _expand_guard_wildcard(given, fields["guards"])]
+    applied = {path for path in paths if path != "justification" and _redact_field(fields, path.split("."))}
+    fields["justification"] = _build_justification(record.transition_name, fields["guards"])
+    if "justification" in paths and _redact_field(fields, ["justification"]):
         applied.add("justification")
     fields["redactions"] = tuple(sorted(applied))
     body = canonical.encode(fields)
-    dr_id = PREFIX + digest_hex("dr", body)
+    dr_id = HASH_PREFIX + compute_hex_digest("dr", body)
     # Of the sorted names, dr_id is the first.
     return DecisionRecord(dr_id=dr_id, **fields), b'{"dr_id":"' + dr_id.encode() + b'",' + body[1:]
 
 
 def encode(decision: DecisionRecord) -> bytes:
-    """Canonical bytes: what is stored and delivered."""
+    """Encode a Decision Record as the canonical bytes that are stored and delivered."""
     return canonical.encode(decision)
 
 
-def address(dr_id: str) -> str:
-    """``bubble://dr/<hex>``."""
-    return "bubble://dr/" + dr_id.removeprefix(PREFIX)
+def format_bubble_address(dr_id: str) -> str:
+    """Format the id of a Decision Record as the address ``bubble://dr/<hex>``."""
+    return "bubble://dr/" + dr_id.removeprefix(HASH_PREFIX)
 
 
-def ucxl_address(project: str, seq: int) -> str:
-    """The strict UCXL address of a project's n-th Decision Record."""
-    return f"ucxl://swoosh:orchestrator@{component(project)}:transition/*~{seq}/dr.json"
+def format_ucxl_address(project: str, seq: int) -> str:
+    """Format the strict UCXL address of the project's Decision Record with the sequence number ``seq``."""
+    return f"ucxl://swoosh:orchestrator@{to_ucxl_component(project)}:transition/*~{seq}/dr.json"
 
 
 @lru_cache(maxsize=4_096)
-def component(project: str) -> str:
-    """A project id as part of a strict UCXL address, which allows fewer characters."""
-    return "".join(c if c in COMPONENT else "-" for c in project)
+def to_ucxl_component(project: str) -> str:
+    """Convert a project id to a component of a strict UCXL address, replacing disallowed characters with ``-``."""
+    return "".join(c if c in COMPONENT_CHARS else "-" for c in project)
 
 
-def op_class(idem_key: str) -> str:
-    """The third part of ``goalId:beatIndex:opClass:uuid``, or empty where the key has another shape."""
+def extract_op_class(idem_key: str) -> str:
+    """Return the ``opClass`` of a key of the form ``goalId:beatIndex:opClass:uuid``, or an empty string for any
+    other key.
+    """
     parts = idem_key.split(":")
     return parts[2] if len(parts) >= 4 else ""
 
 
-def _justification(transition: str, guards: Mapping[str, Any]) -> str:
+def _build_justification(transition: str, guards: Mapping[str, Any]) -> str:
     reasons = {name: said["reasons"] if isinstance(said, dict) else said for name, said in guards.items()}
     stated = [f"{name}: {'; '.join(texts)}." for name, texts in reasons.items() if texts]
     return " ".join([f"{transition} accepted.", *stated])
 
 
-def _spelled_out(path: str, guards: Iterable[str]) -> list[str]:
+def _expand_guard_wildcard(path: str, guards: Iterable[str]) -> list[str]:
     first, star, rest = path.partition(".*")
     return [f"{first}.{name}{rest}" for name in guards] if star and first == "guards" else [path]
 
 
-def _redact(fields: dict[str, Any], path: list[str]) -> bool:
+def _redact_field(fields: dict[str, Any], path: list[str]) -> bool:
     """Replace the text at ``path``. Identity, hashes and chain links stay, because they are what the record proves."""
     *parents, last = path
     node: Any = fields
@@ -143,10 +151,12 @@ def _redact(fields: dict[str, Any], path: list[str]) -> bool:
         if not isinstance(node, dict) or name not in node:
             return False
         node = node[name]
-    if not isinstance(node, dict) or last not in node or (not parents and last not in _REDACTABLE):
+    if not isinstance(node, dict) or last not in node or (not parents and last not in _REDACTABLE_FIELDS):
         return False
-    node[last] = REDACTED if isinstance(node[last], str) else ((REDACTED,) if node[last] else node[last])
+    node[last] = (
+        REDACTED_PLACEHOLDER if isinstance(node[last], str) else ((REDACTED_PLACEHOLDER,) if node[last] else node[last])
+    )
     return True
 
 
-_REDACTABLE = frozenset({"evidence", "justification", "on_behalf_of", "window_id", "idem_key"})
+_REDACTABLE_FIELDS = frozenset({"evidence", "justification", "on_behalf_of", "window_id", "idem_key"})

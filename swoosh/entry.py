@@ -1,15 +1,17 @@
-"""LogEntry: what Raft orders. One entry carries many items, so that one sync serves many proposals (group commit).
+"""Defines and encodes the log entries that Raft orders.
+
+One entry carries many items, so that one sync serves many proposals (group commit).
 
 The codec is msgpack with arrays in fixed order, so it is deterministic. An entry holds everything that a replica needs
-to judge it: the hash of the chart it was written under, the leader's time stamp, and the results of checks that must
-run only once, such as signature checks. Signed objects keep the bytes that were signed.
+to apply it: the hash of the chart that it was written under, the leader's time stamp, and the results of checks that
+must run only once, such as signature checks. Signed objects keep the bytes that were signed.
 
-Besides items, which are judged, an entry may carry *notes*, by which the nodes compare what they have computed and tell
+Besides items, which are evaluated, an entry may carry *notes*, by which the nodes compare their state hashes and tell
 each other what they have delivered. A note is not a proposal, changes no project, has no outcome and is not part of any
 hash.
 
-All items of an entry share one stamp and are judged in order: a proposal sees a fact that stands before it. A batch
-under one signature is one item and is never split, since half of it could not be verified later.
+All items of an entry share one time stamp and are evaluated in order, so a proposal sees a fact that precedes it. A
+batch under one signature is one item and is never split, since half of it could not be verified later.
 """
 
 from __future__ import annotations
@@ -19,19 +21,24 @@ from typing import Any, NamedTuple
 import msgpack
 import msgspec
 
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.principal import normalise
 
-FORMAT = 1
-"""The version of the codec. A new one must come with a new chart: a node that cannot read it then applies nothing."""
-_HEAD_BYTES = 1_024
-"""More bytes than everything before the items takes."""
+ENTRY_FORMAT_VERSION = 1
+"""Gives the version of the codec.
+
+A new version must come with a new chart, so that a node that cannot read it applies nothing.
+"""
+_HEADER_BYTES_MAX = 1_024
+"""The fields before the items of an entry take fewer bytes than this."""
 
 
 class ProposalItem(NamedTuple):
-    """One proposal as sent. ``trusted``: accepted unsigned by a cluster made with ``--insecure-signers``.
+    """Holds one proposal as it was sent.
 
-    ``voters``: principals whose votes inside the inputs were verified before the log.
+    ``trusted`` means that a cluster created with ``--insecure-signers`` accepted it unsigned.
+
+    ``voters`` are the principals whose votes inside the inputs were verified before the proposal entered the log.
     """
 
     sent: bytes
@@ -39,8 +46,11 @@ class ProposalItem(NamedTuple):
     voters: tuple[str, ...] = ()
 
 
-class BatchItem(NamedTuple):
-    """Proposals under one signature, kept whole so that it can be re-checked. ``@prev`` chains live inside one."""
+class SignedBatchItem(NamedTuple):
+    """Holds proposals under one signature, kept together so that it can be verified again.
+
+    An ``@prev`` chain stays within one batch.
+    """
 
     signer: str
     signature: str
@@ -48,13 +58,14 @@ class BatchItem(NamedTuple):
 
 
 class FactItem(NamedTuple):
-    """One signed fact as sent."""
+    """Holds one signed fact as it was sent."""
 
     sent: bytes
 
 
 class CheckpointItem(NamedTuple):
-    """The ``cluster_hash`` that a majority of members reported for index ``at``, and the nodes that reported it.
+    """Records the ``cluster_hash`` that a majority of members reported for the index ``at``, and the nodes that
+    reported it.
 
     If the hash is empty, ``nodes`` reported but no majority agrees. The cluster then accepts no proposals until a later
     checkpoint has a hash.
@@ -65,19 +76,23 @@ class CheckpointItem(NamedTuple):
     nodes: tuple[str, ...]
 
 
-class MarkItem(NamedTuple):
-    """Every node reports its cluster hash at this entry."""
+class HashRequestItem(NamedTuple):
+    """Asks every node to report its cluster hash at this entry."""
 
 
-class DeliveredItem(NamedTuple):
-    """The sink of an outbox has every record of each of these projects up to this sequence number."""
+class OutboxDeliveredItem(NamedTuple):
+    """Records that the sink of an outbox has received every record of each of these projects up to the given
+    sequence number.
+    """
 
     outbox: str
     upto: tuple[tuple[str, int], ...]
 
 
-class PassedOverItem(NamedTuple):
-    """An outbox skips this record: its sink refused it, and an admin (``by``) told the outbox to go on."""
+class OutboxSkippedItem(NamedTuple):
+    """Records that an outbox skips a record, because its sink refused it and an admin (``by``) told the outbox to
+    continue.
+    """
 
     outbox: str
     project: str
@@ -86,20 +101,23 @@ class PassedOverItem(NamedTuple):
     reason: str
 
 
-Item = ProposalItem | BatchItem | FactItem
-Note = CheckpointItem | MarkItem | DeliveredItem | PassedOverItem
-NOTES = (CheckpointItem, MarkItem, DeliveredItem, PassedOverItem)
+Item = ProposalItem | SignedBatchItem | FactItem
+Note = CheckpointItem | HashRequestItem | OutboxDeliveredItem | OutboxSkippedItem
+NOTE_TYPES = (CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem)
 
 
-def answer_count(item: Item | Note) -> int:
-    """How many outcomes an item has: one per proposal or fact in it, none for a note."""
-    if isinstance(item, BatchItem):
+def count_item_outcomes(item: Item | Note) -> int:
+    """Count the outcomes of an item: one for each proposal or fact in it, and none for a note."""
+    if isinstance(item, SignedBatchItem):
         return len(item.proposals)
-    return 0 if isinstance(item, NOTES) else 1
+    return 0 if isinstance(item, NOTE_TYPES) else 1
 
 
 class LogEntry(NamedTuple):
-    """The envelope. ``stamp_us`` is strictly increasing along the log; an entry without items is a barrier."""
+    """Holds the items of one log entry.
+
+    ``stamp_us`` increases strictly along the log. An entry without items is a barrier.
+    """
 
     chart_hash: str
     leader: str
@@ -109,134 +127,148 @@ class LogEntry(NamedTuple):
 
 
 def encode(entry: LogEntry) -> bytes:
-    """The bytes Raft replicates."""
-    body = [FORMAT, entry.chart_hash, entry.leader, entry.term, entry.stamp_us, [_pack(item) for item in entry.items]]
+    """Encode a log entry as the bytes that Raft replicates."""
+    body = [
+        ENTRY_FORMAT_VERSION,
+        entry.chart_hash,
+        entry.leader,
+        entry.term,
+        entry.stamp_us,
+        [_pack_item(item) for item in entry.items],
+    ]
     return msgpack.packb(body, use_bin_type=True)
 
 
-def decode(data: bytes) -> LogEntry:
-    """The entry of ``data``.
+def decode_entry(data: bytes) -> LogEntry:
+    """Decode a log entry.
 
     Raises:
-        Corrupt: bytes that no node of this format version wrote.
+        CorruptDataError: the bytes are not an entry of this format version.
     """
     try:
         version, chart_hash, leader, term, stamp_us, items = msgpack.unpackb(data, use_list=False, raw=False)
-        _check_format(version)
-        return LogEntry(chart_hash, leader, term, stamp_us, tuple(_unpack_logged(item) for item in items))
+        _check_format_version(version)
+        return LogEntry(chart_hash, leader, term, stamp_us, tuple(_unpack_item_or_note(item) for item in items))
     except (ValueError, TypeError, KeyError, msgpack.UnpackException) as error:
-        raise Corrupt(f"log entry does not decode: {error}") from None
+        raise CorruptDataError(f"log entry does not decode: {error}") from None
 
 
-def _check_format(version: object) -> None:
-    if version != FORMAT:
-        raise Corrupt(f"log entry of format {version!r:.20}, this node reads format {FORMAT}; upgrade this node first")
+def _check_format_version(version: object) -> None:
+    if version != ENTRY_FORMAT_VERSION:
+        raise CorruptDataError(
+            f"log entry of format {version!r:.20}, this node reads format {ENTRY_FORMAT_VERSION}; "
+            "upgrade this node first"
+        )
 
 
-def stamp_of(data: bytes) -> int:
-    """The stamp (µs) in an encoded entry, without unpacking its items.
+def read_entry_stamp_us(data: bytes) -> int:
+    """Read the time stamp of an encoded entry, in microseconds, without unpacking its items.
 
     Raises:
-        Corrupt: bytes that are not an entry of this format.
+        CorruptDataError: the bytes are not an entry of this format.
     """
     unpacker = msgpack.Unpacker()
-    unpacker.feed(data[:_HEAD_BYTES])
+    unpacker.feed(data[:_HEADER_BYTES_MAX])
     try:
         if unpacker.read_array_header() != 6:
-            raise Corrupt("not a log entry")
-        _check_format(unpacker.unpack())
+            raise CorruptDataError("not a log entry")
+        _check_format_version(unpacker.unpack())
         for _ in range(3):
             unpacker.skip()
         stamp: int = unpacker.unpack()
     except (ValueError, msgpack.UnpackException) as error:
-        raise Corrupt(f"log entry does not decode: {error}") from None
+        raise CorruptDataError(f"log entry does not decode: {error}") from None
     return stamp
 
 
-def weight(item: Item | Note) -> int:
-    """The bytes an item takes in an entry, the verdicts that travel with it included."""
-    return len(msgpack.packb(_pack(item), use_bin_type=True))
+def measure_item_bytes(item: Item | Note) -> int:
+    """Return the number of bytes that an item takes in an entry, including the results of checks that are stored
+    with it.
+    """
+    return len(msgpack.packb(_pack_item(item), use_bin_type=True))
 
 
 def pack_items(items: list[Item]) -> bytes:
-    """Items alone, as one node forwards them to another."""
-    return msgpack.packb([_pack(item) for item in items], use_bin_type=True)
+    """Encode items without an entry around them, as one node forwards them to another."""
+    return msgpack.packb([_pack_item(item) for item in items], use_bin_type=True)
 
 
 def unpack_items(data: bytes) -> list[Item]:
-    """The inverse of ``pack_items``.
+    """Decode the items that ``pack_items`` has encoded.
 
     Raises:
-        Corrupt: bytes that are not items.
+        CorruptDataError: the bytes are not items.
     """
     try:
-        return [_unpack(item) for item in msgpack.unpackb(data, use_list=False, raw=False)]
+        return [_unpack_item(item) for item in msgpack.unpackb(data, use_list=False, raw=False)]
     except (ValueError, TypeError, KeyError, msgpack.UnpackException) as error:
-        raise Corrupt(f"items do not decode: {error}") from None
+        raise CorruptDataError(f"items do not decode: {error}") from None
 
 
-def signers_of(item: Item) -> list[str]:
-    """The canonical principal that signed each proposal or fact of an item: one per outcome."""
+def list_item_signers(item: Item) -> list[str]:
+    """List the canonical principal that signed each proposal or fact of an item, one per outcome."""
     match item:
         case ProposalItem(sent):
-            return [normalise(_Signed.read(sent).signer)]
-        case BatchItem(signer, _, proposals):
+            return [normalise(_SignerFields.from_json(sent).signer)]
+        case SignedBatchItem(signer, _, proposals):
             return [signer] * len(proposals)
         case FactItem(sent):
-            return [normalise(_Signed.read(sent).provider)]
+            return [normalise(_SignerFields.from_json(sent).provider)]
 
 
-class _Signed(msgspec.Struct):
-    """The signer's member of an object as sent."""
+class _SignerFields(msgspec.Struct):
+    """Holds the field that names the signer of a proposal or a fact."""
 
     signer: str = ""
     provider: str = ""
 
     @classmethod
-    def read(cls, sent: bytes) -> _Signed:
+    def from_json(cls, sent: bytes) -> _SignerFields:
         return msgspec.json.decode(sent, type=cls)
 
 
-def _pack(item: Item | Note) -> list[Any]:
+def _pack_item(item: Item | Note) -> list[Any]:
     match item:
         case ProposalItem(sent, trusted, voters):
             return ["p", sent, trusted, voters]
-        case BatchItem(signer, signature, proposals):
-            return ["b", signer, signature, [_pack(proposal)[1:] for proposal in proposals]]
+        case SignedBatchItem(signer, signature, proposals):
+            return ["b", signer, signature, [_pack_item(proposal)[1:] for proposal in proposals]]
         case FactItem(sent):
             return ["f", sent]
         case CheckpointItem(at, cluster_hash, nodes):
             return ["c", at, cluster_hash, nodes]
-        case MarkItem():
+        case HashRequestItem():
             return ["m"]
-        case DeliveredItem(outbox, upto):
+        case OutboxDeliveredItem(outbox, upto):
             return ["d", outbox, upto]
-        case PassedOverItem():
+        case OutboxSkippedItem():
             return ["o", *item]
 
 
-def _unpack_logged(packed: tuple[Any, ...]) -> Item | Note:
-    """Only the leader writes notes: they occur in log entries, never in items that one node forwards to another."""
+def _unpack_item_or_note(packed: tuple[Any, ...]) -> Item | Note:
+    """Unpack an item or a note of a log entry. Only the leader writes notes, so they never occur among forwarded
+    items.
+    """
     tag, *rest = packed
     if tag == "c":
         at, cluster_hash, nodes = rest
         return CheckpointItem(at, cluster_hash, tuple(nodes))
     if tag == "d":
         outbox, upto = rest
-        return DeliveredItem(outbox, tuple((project, seq) for project, seq in upto))
+        return OutboxDeliveredItem(outbox, tuple((project, seq) for project, seq in upto))
     if tag == "o":
-        return PassedOverItem(*rest)
-    return MarkItem(*rest) if tag == "m" else _unpack(packed)
+        return OutboxSkippedItem(*rest)
+    return HashRequestItem(*rest) if tag == "m" else _unpack_item(packed)
 
 
-def _unpack(packed: tuple[Any, ...]) -> Item:
+def _unpack_item(packed: tuple[Any, ...]) -> Item:
     tag, *rest = packed
     if tag == "p":
         sent, trusted, voters = rest
         return ProposalItem(sent, trusted, tuple(voters))
     if tag == "b":
         signer, signature, proposals = rest
-        return BatchItem(signer, signature, tuple(ProposalItem(s, t, tuple(v)) for s, t, v in proposals))
+        return SignedBatchItem(signer, signature, tuple(ProposalItem(s, t, tuple(v)) for s, t, v in proposals))
     if tag == "f":
         (sent,) = rest
         return FactItem(sent)

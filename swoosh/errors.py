@@ -16,25 +16,29 @@ import msgspec
 
 from swoosh.outcome import Code
 
-UNDECODABLE = (msgspec.DecodeError, UnicodeDecodeError)
-"""What msgspec raises for bytes of another form, or with a string that is not in UTF-8. Every process agrees on it."""
+DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError)
+"""msgspec raises these for bytes of the wrong format, or for a string that is not UTF-8.
 
-UNREADABLE = (*UNDECODABLE, RecursionError)
-"""The same, or nested too deeply: for bytes that others wrote or that may be damaged. How deep is too deep depends on
-the process, so nothing that decides about log entries may catch this.
+Every process raises them for the same input.
+"""
+
+DECODE_OR_DEPTH_ERRORS = (*DECODE_ERRORS, RecursionError)
+"""Adds excessive nesting to ``DECODE_ERRORS``, for bytes that others wrote or that may be damaged.
+
+The depth limit depends on the process, so code that evaluates log entries must not catch these.
 """
 
 
 class SwooshError(Exception):
-    """Base class of every error the core raises."""
+    """Serves as the base class of every error that the core raises."""
 
 
 class Malformed(SwooshError):
-    """Malformed input.
+    """The input is malformed.
 
     Attributes:
-        code: the refusal code a caller sees (``MALFORMED`` unless said otherwise).
-        reason: one sentence naming the place and what is wrong with it.
+        code: is the refusal code that a caller sees, by default ``MALFORMED``.
+        reason: says in one sentence where the input is wrong, and how.
     """
 
     def __init__(self, reason: str, code: Code = Code.MALFORMED) -> None:
@@ -44,12 +48,15 @@ class Malformed(SwooshError):
 
 
 class ChartError(SwooshError):
-    """The chart does not match the code, or it is invalid. The text lists every fault found."""
+    """The chart is invalid, or does not match the code. The message lists every error that was found."""
 
 
 class InvariantBroken(SwooshError):
-    """A law of the machine (Brief §12) would not hold after the transition. The text names the law and the values."""
+    """An invariant of the state machine (Brief §12) would not hold after the transition.
+
+    The message names the invariant and the values.
+    """
 
 
-class Corrupt(SwooshError):
-    """Stored bytes do not match their hash, their order or their schema. Never repaired silently."""
+class CorruptDataError(SwooshError):
+    """Stored bytes do not match their hash, their order or their schema. Such data is never repaired silently."""

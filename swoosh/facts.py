@@ -1,12 +1,12 @@
-"""Facts: signed observations of the outside world, and the board that keeps the newest of each.
+"""Defines facts, which are signed observations of the outside world, and the board that keeps the newest of each.
 
 Guards know the outside world only through facts (Brief §17: cached, signed facts). A fact enters through the log, so
 that every replica uses the same one. It replaces the stored fact only if it is newer, so sending an old one again
-changes nothing. Bodies hold integers, never floats; times are milliseconds since 1970 UTC.
+changes nothing. Bodies hold integers, never floats, and times are milliseconds since 1970 UTC.
 
 A fact leaves the board a day after it can no longer matter: when another fact arrives, the outdated ones in its leaf of
 the tree are removed. All nodes therefore remove the same facts at the same entry, need no clock, and search only one
-leaf. The fact about the cluster's license always matters: a denial holds until the authority says otherwise.
+leaf. The fact about the cluster's license always matters, because a denial holds until the authority says otherwise.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Meta
 
 from swoosh import limits
-from swoosh.errors import UNDECODABLE, Malformed
+from swoosh.errors import DECODE_ERRORS, Malformed
 from swoosh.hashing import digest
 from swoosh.hlc import duration_text
 from swoosh.merkle import MerkleMap
@@ -29,16 +29,19 @@ Address = Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)]
 Text = Annotated[str, Meta(max_length=limits.TEXT_CHARS_MAX)]
 
 KEPT_MS = 24 * 3_600_000
-"""How long a fact stays on the board after it can no longer matter."""
+"""A fact stays on the board for this long after it can no longer affect a decision."""
 
 
 class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Base of the fact bodies; one subclass per kind."""
+    """Serves as the base class of fact bodies. Each kind of fact has one subclass."""
 
 
-class License(Body, frozen=True):
-    """The cluster's license, from the license server KACHING or from a file. Subject: the cluster id. ``denied`` means
-    that the server has refused the license, not that it failed to answer."""
+class LicenseFact(Body, frozen=True):
+    """Reports the cluster's license, from the license server KACHING or from a file.
+
+    Its subject is the cluster id. ``denied`` means that the server has refused the license, not that it failed to
+    respond.
+    """
 
     license_id: Text
     status: Text  # active | grace | suspended | expired | denied
@@ -49,9 +52,11 @@ class License(Body, frozen=True):
     token_fingerprint: Text = ""
 
 
-class Beat(Body, frozen=True):
-    """One beat of BACKBEAT, whose phase decides which windows are open. Subject: ``backbeat``. ``tempo_mbpm`` is in
-    thousandths of a beat per minute."""
+class BeatFact(Body, frozen=True):
+    """Reports one beat of BACKBEAT, whose phase decides which windows are open.
+
+    Its subject is ``backbeat``. ``tempo_mbpm`` is in thousandths of a beat per minute.
+    """
 
     cluster_id: Text
     beat_index: int
@@ -62,8 +67,11 @@ class Beat(Body, frozen=True):
     window_id: Text
 
 
-class BarReport(Body, frozen=True):
-    """BACKBEAT's report on the latest bar, a group of beats. Subject: ``backbeat``, so that only one report is kept."""
+class BarReportFact(Body, frozen=True):
+    """Holds BACKBEAT's report on the latest bar, which is a group of beats.
+
+    Its subject is ``backbeat``, so that only one report is kept.
+    """
 
     window_id: Text
     from_beat: int
@@ -75,15 +83,15 @@ class BarReport(Body, frozen=True):
     drift_ms: int = 0
 
 
-class PolicyFile(Body, frozen=True):
-    """The version and hash of the leader's policy. Subject: ``policy``."""
+class PolicyVersionFact(Body, frozen=True):
+    """Reports the version and hash of the leader's policy. Its subject is ``policy``."""
 
     version: Text
     policy_hash: Text
 
 
 class Finding(Body, frozen=True):
-    """What a scanner found in one version of a project's content. Subject: the content hash."""
+    """Reports a scanner's finding in one version of a project's content. Its subject is the content hash."""
 
     rule: Text
     severity: Text  # low | medium | high | critical | quarantine
@@ -93,8 +101,11 @@ class Finding(Body, frozen=True):
 
 
 class Tool(Body, frozen=True):
-    """The result of probing an MCP server. Subject: the tool's name. ``reachable`` is true once its answers have
-    stayed the same for the setting ``tool_dwell_ms``."""
+    """Reports the result of probing an MCP server.
+
+    Its subject is the tool's name. ``reachable`` is true once the server's responses have stayed the same for the
+    setting ``tool_dwell_ms``.
+    """
 
     reachable: bool
     version: Text
@@ -104,21 +115,24 @@ class Tool(Body, frozen=True):
     detail: Text = ""  # why it does not count as reachable
 
 
-class Capacity(Body, frozen=True):
-    """How many units are free for the assets of environments. Subject: the pool's name (``default``)."""
+class CapacityFact(Body, frozen=True):
+    """Reports how many units are free for the assets of environments. Its subject is the pool's name (``default``)."""
 
     units_free: int
 
 
 class Health(Body, frozen=True):
-    """Health of a project's environment. Subject: the project id."""
+    """Reports the health of a project's environment. Its subject is the project id."""
 
     status: Text  # green | amber | red
     detail: Text = ""
 
 
-class Agent(Body, frozen=True):
-    """An agent is present. Subject: its principal, or ``whoosh:<id>`` if a node reports an agent that has no key."""
+class AgentPresenceFact(Body, frozen=True):
+    """Reports that an agent is present.
+
+    Its subject is the agent's principal, or ``whoosh:<id>`` if a node reports an agent that has no key.
+    """
 
     name: Name
     capabilities: Annotated[tuple[Name, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
@@ -130,20 +144,20 @@ class Agent(Body, frozen=True):
 
 
 KINDS: dict[str, type[Body]] = {
-    "license": License,
-    "beat": Beat,
-    "bar_report": BarReport,
-    "policy": PolicyFile,
+    "license": LicenseFact,
+    "beat": BeatFact,
+    "bar_report": BarReportFact,
+    "policy": PolicyVersionFact,
     "finding": Finding,
     "tool": Tool,
-    "capacity": Capacity,
+    "capacity": CapacityFact,
     "health": Health,
-    "agent": Agent,
+    "agent": AgentPresenceFact,
 }
 
 
-class Fact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON object of ``POST /admin/facts``. Only the leader sets ``gathered_term``, to its Raft term."""
+class SubmittedFact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Holds the JSON body of ``POST /admin/facts``. Only the leader sets ``gathered_term``, to its Raft term."""
 
     kind: str
     subject: str
@@ -156,8 +170,8 @@ class Fact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     signature: str | None = None
 
 
-class Known(msgspec.Struct, frozen=True):
-    """A fact on the board: who said it, when, and the digest guards cite."""
+class StoredFact(msgspec.Struct, frozen=True):
+    """Holds an accepted fact, with its provider, its times, and the digest that guards cite."""
 
     kind: str
     subject: str
@@ -169,23 +183,23 @@ class Known(msgspec.Struct, frozen=True):
     digest: str
 
 
-_decoder = msgspec.json.Decoder(Fact)
-_WORDS = {
+_decoder = msgspec.json.Decoder(SubmittedFact)
+_ALLOWED_FIELD_VALUES = {
     ("finding", "severity"): ("low", "medium", "high", "quarantine"),
     ("health", "status"): ("green", "amber", "red"),
 }
-"""{(kind, field): the words that guards know}."""
+"""Maps a fact's kind and field to the values that guards understand."""
 
 
-def decode(sent: bytes) -> Fact:
-    """A Fact from canonical bytes as sent.
+def decode_fact(sent: bytes) -> SubmittedFact:
+    """Decode a fact from the canonical bytes that were sent.
 
     Raises:
-        Malformed: unknown kind, or members that do not fit; the reason names the member.
+        Malformed: the kind is unknown, or a field is invalid. The reason names the field.
     """
     try:
         fact = _decoder.decode(sent)
-    except UNDECODABLE as error:
+    except DECODE_ERRORS as error:
         raise Malformed(f"fact: {error}") from None
     if fact.kind not in KINDS:
         raise Malformed(f"fact: unknown kind {fact.kind[:40]!r}; the kinds are {', '.join(sorted(KINDS))}")
@@ -202,14 +216,15 @@ def decode(sent: bytes) -> Fact:
     return fact
 
 
-def check_new(fact: Fact, *, any_severity: bool = False) -> None:
-    """Check what only matters for a new fact; the log may hold older ones that do not pass. ``any_severity``: the chart
-    in force understands every word for it.
+def check_new_fact(fact: SubmittedFact, *, any_severity: bool = False) -> None:
+    """Run the checks that apply only to a new fact, since the log may hold older facts that would fail them.
+
+    ``any_severity`` means that the active chart understands every severity.
 
     Raises:
-        Malformed: a word or a number that guards would misunderstand.
+        Malformed: the fact has a value that guards would misunderstand.
     """
-    for (kind, member), words in _WORDS.items():
+    for (kind, member), words in _ALLOWED_FIELD_VALUES.items():
         is_free = any_severity and member == "severity"
         if fact.kind == kind and not is_free and fact.body[member] not in words:
             found = fact.body[member][:40]
@@ -218,43 +233,56 @@ def check_new(fact: Fact, *, any_severity: bool = False) -> None:
         raise Malformed(f"fact of kind capacity: units_free is {fact.body['units_free']}; it must not be negative")
 
 
-def known(fact: Fact, provider: str) -> Known:
-    """The board's form of an accepted fact; ``provider`` is the canonical principal."""
+def build_stored_fact(fact: SubmittedFact, provider: str) -> StoredFact:
+    """Convert an accepted fact to the form in which it is stored. ``provider`` is the canonical principal."""
     cited = digest("fact", {"kind": fact.kind, "subject": fact.subject, "observed_at": fact.observed_at,
                             "seq": fact.seq, "body": fact.body, "provider": provider})  # fmt: skip
-    return Known(fact.kind, fact.subject, fact.observed_at, fact.seq, fact.expires_at, fact.body, provider, cited)
+    return StoredFact(fact.kind, fact.subject, fact.observed_at, fact.seq, fact.expires_at, fact.body, provider, cited)
 
 
 class FactBoard:
-    """The newest fact per (kind, subject). Immutable; ``set`` gives a new board."""
+    """Stores the newest fact for each kind and subject. It is immutable, so ``set`` returns a new board."""
 
     __slots__ = ("entries",)
 
-    def __init__(self, entries: MerkleMap[Known] | None = None) -> None:
-        self.entries: MerkleMap[Known] = MerkleMap() if entries is None else entries
+    def __init__(self, entries: MerkleMap[StoredFact] | None = None) -> None:
+        self.entries: MerkleMap[StoredFact] = MerkleMap() if entries is None else entries
 
-    def get(self, kind: str, subject: str) -> Known | None:
-        """The newest fact, however old; guards judge its age by the stamp."""
+    def get(self, kind: str, subject: str) -> StoredFact | None:
+        """Return the newest fact of this kind and subject, however old.
+
+        Guards compare its age with the entry's time stamp.
+        """
         return self.entries.get(f"{kind}/{subject}")
 
-    def beside(self, kind: str, subject: str) -> Iterator[Known]:
-        """The facts that share a leaf of the tree with this one: a few, and the same on every node."""
-        return (known for key, known in self.entries.beside(f"{kind}/{subject}") if key != f"{kind}/{subject}")
+    def iter_facts_in_same_leaf(self, kind: str, subject: str) -> Iterator[StoredFact]:
+        """Yield the other facts in the same leaf of the Merkle tree.
 
-    def without(self, outdated: Iterable[Known]) -> FactBoard:
-        """The board without these facts. It must hold them."""
+        There are only a few, and they are the same on every node.
+        """
+        return (
+            known for key, known in self.entries.iter_leaf_entries(f"{kind}/{subject}") if key != f"{kind}/{subject}"
+        )
+
+    def without_facts(self, outdated: Iterable[StoredFact]) -> FactBoard:
+        """Return a copy of the board without these facts, all of which must be on it."""
         entries = self.entries
         for known in outdated:
             entries = entries.without(f"{known.kind}/{known.subject}")
         return FactBoard(entries)
 
-    def set(self, fact: Known) -> FactBoard:
-        """The board with ``fact`` in place of what it held for its kind and subject."""
+    def set(self, fact: StoredFact) -> FactBoard:
+        """Return a copy of the board in which ``fact`` replaces the fact of the same kind and subject."""
         return FactBoard(self.entries.set(f"{fact.kind}/{fact.subject}", fact))
 
 
-def refusal(fact: Fact, held: Known | None, *, now_ms: int, max_skew_ms: int, max_age_ms: int, term: int) -> str | None:
-    """Why ``fact`` may not replace ``held`` at this stamp, or None. All times in milliseconds."""
+def explain_fact_refusal(
+    fact: SubmittedFact, held: StoredFact | None, *, now_ms: int, max_skew_ms: int, max_age_ms: int, term: int
+) -> str | None:
+    """Return why ``fact`` may not replace the stored fact ``held`` at this time, or None if it may.
+
+    All times are in milliseconds.
+    """
     if held is not None and (fact.observed_at, fact.seq) <= (held.observed_at, held.seq):
         return f"the fact is not newer than the known one, which has observed_at {held.observed_at} and seq {held.seq}"
     if fact.observed_at > now_ms + max_skew_ms:

@@ -1,8 +1,8 @@
-"""The document a cluster starts from: its first members, the registered keys, and the chart.
+"""Defines the genesis, the document from which a cluster starts: its first members, the registered keys, and the chart.
 
-Every node starts from the same genesis. The cluster id is made from its hash, so two clusters never have the same id; a
-random nonce in the document ensures that. ``swoosh init`` writes it once and it never changes. Data that changes later
-(members, identities, settings) is kept in ``@cluster``.
+Every node starts from the same genesis. The cluster id is derived from its hash, and a random nonce in the document
+ensures that two clusters never have the same id. ``swoosh init`` writes it once, and it never changes. Data that
+changes later (members, identities, settings) is kept in ``@cluster``.
 
 This module uses no clock and no randomness: the caller passes the nonce and the time.
 """
@@ -17,23 +17,23 @@ import msgspec
 from swoosh import canonical, limits, principal, state
 from swoosh.chart import Chart
 from swoosh.errors import Malformed
-from swoosh.hashing import PREFIX, digest, is_hex
-from swoosh.hlc import ZERO
+from swoosh.hashing import HASH_PREFIX, digest, is_hex
+from swoosh.hlc import ZERO_HLC
 from swoosh.merkle import MerkleMap
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.regions.registry import FLAGS
+from swoosh.regions.registry import ALLOWED_FLAG_VALUES
 from swoosh.schema import SCHEMA_HASH
-from swoosh.settings import fault
+from swoosh.settings import explain_invalid_setting
 from swoosh.state import ClusterRegions, Project, ProjectRegions, Row
 
 NONCE_BYTES = 32
 _CLUSTER_ID_DIGITS = 32
-_LABEL_MAX = 63
-_LABEL = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-")
+_DNS_LABEL_CHARS_MAX = 63
+_DNS_LABEL_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-")
 
 
-class Registered(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A public key that is registered from the start. An empty ``projects`` means all projects."""
+class GenesisIdentity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Describes a public key that is registered from the start. An empty ``projects`` means all projects."""
 
     name: str
     principal: str
@@ -42,27 +42,31 @@ class Registered(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """``genesis.json``. ``nonce`` is 64 hex digits, ``created_ms`` milliseconds since 1970 UTC.
+    """Holds the contents of ``genesis.json``.
 
-    ``settings`` holds what differs from the defaults. ``insecure`` makes a development cluster: an unknown signer may
-    propose anything a proposer may.
+    ``nonce`` is 64 hex digits, and ``created_ms`` is milliseconds since 1970 UTC.
+
+    ``settings`` has the values that differ from the defaults. ``insecure`` makes a development cluster, in which an
+    unknown signer may propose anything that a proposer may.
     """
 
     nonce: str
     nodes: tuple[str, ...]
-    identities: tuple[Registered, ...]
+    identities: tuple[GenesisIdentity, ...]
     settings: dict[str, Any]
     chart_hash: str
     insecure: bool
     created_ms: int
-    origin: Origin | msgspec.UnsetType = msgspec.UNSET
-    """The state of an earlier cluster with which this one began, if it was restored."""
+    origin: RestoreOrigin | msgspec.UnsetType = msgspec.UNSET
+    """If this cluster was restored, this identifies the state of the earlier cluster with which it began."""
     routes: Literal["legacy"] | msgspec.UnsetType = msgspec.UNSET
-    """Who answers WHOOSH's callers at first: WHOOSH, or this cluster if it is unset."""
+    """Says who serves WHOOSH's callers at first: WHOOSH if it is ``legacy``, or this cluster if it is unset."""
 
 
-class Origin(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The state after entry ``index`` of an earlier cluster: that cluster's own genesis, and the hash of the state."""
+class RestoreOrigin(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Identifies the state of an earlier cluster after the entry ``index``, by that cluster's genesis and the hash
+    of the state.
+    """
 
     genesis: Genesis
     index: int
@@ -71,120 +75,136 @@ class Origin(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def encode(genesis: Genesis) -> bytes:
-    """The canonical bytes: what ``genesis.json`` holds and what is hashed."""
+    """Encode the genesis as the canonical bytes that ``genesis.json`` holds and that are hashed."""
     return canonical.encode(genesis)
 
 
-def decode(data: bytes) -> Genesis:
-    """The genesis of ``data``.
+def decode_genesis(data: bytes) -> Genesis:
+    """Decode and validate a genesis document.
 
     Raises:
-        Malformed: not canonical JSON of this shape, or it contradicts itself; the reason names the member.
+        Malformed: it is not canonical JSON of this shape, or it contradicts itself. The reason names the field.
     """
     try:
         genesis = msgspec.convert(canonical.parse(data, "genesis"), Genesis)
     except msgspec.ValidationError as error:
         raise Malformed(f"genesis: {error}") from None
-    for reason in _faults(genesis):
+    for reason in _find_genesis_errors(genesis):
         raise Malformed(f"genesis: {reason}")
     return genesis
 
 
-def genesis_hash(genesis: Genesis) -> str:
-    """``sha256-…`` of the document."""
+def compute_genesis_hash(genesis: Genesis) -> str:
+    """Compute the hash of the genesis document, as ``sha256-…``."""
     return digest("genesis", genesis)
 
 
 def cluster_id(genesis: Genesis) -> str:
-    """``swoosh-`` and the first 32 hex digits of the genesis hash: bound into every signature and certificate."""
-    return "swoosh-" + genesis_hash(genesis).removeprefix(PREFIX)[:_CLUSTER_ID_DIGITS]
+    """Derive the cluster id, which is ``swoosh-`` and the first 32 hex digits of the genesis hash.
+
+    Every signature and certificate is bound to it.
+    """
+    return "swoosh-" + compute_genesis_hash(genesis).removeprefix(HASH_PREFIX)[:_CLUSTER_ID_DIGITS]
 
 
-def lineage(genesis: Genesis) -> Iterator[Genesis]:
-    """The genesis of this cluster, of the one it was restored from, and so on back to the first."""
+def iter_genesis_lineage(genesis: Genesis) -> Iterator[Genesis]:
+    """Yield the genesis of this cluster, then that of the cluster it was restored from, and so on back to the first."""
     yield genesis
-    if isinstance(genesis.origin, Origin):
-        yield from lineage(genesis.origin.genesis)
+    if isinstance(genesis.origin, RestoreOrigin):
+        yield from iter_genesis_lineage(genesis.origin.genesis)
 
 
-def earlier_ids(genesis: Genesis) -> tuple[str, ...]:
-    """The ids of the clusters from which this one was restored, the latest first."""
-    _, *earlier = lineage(genesis)
+def list_earlier_cluster_ids(genesis: Genesis) -> tuple[str, ...]:
+    """List the ids of the clusters from which this one was restored, the latest first."""
+    _, *earlier = iter_genesis_lineage(genesis)
     return tuple(map(cluster_id, earlier))
 
 
 def initial_projects(genesis: Genesis, chart: Chart) -> tuple[Project, Project]:
-    """``@cluster`` and ``default`` as they are before the first entry.
+    """Build the projects ``@cluster`` and ``default`` as they are before the first log entry.
 
     Raises:
-        Malformed: the build of ``chart`` lacks the one that the genesis names.
+        Malformed: this build lacks the chart that the genesis names.
     """
-    first = chart.find(genesis.chart_hash)
+    first = chart.find_by_hash(genesis.chart_hash)
     if first is None:
         raise Malformed(
             f"genesis names chart {genesis.chart_hash}, this build has {chart.hash}: install the one it was made by"
         )
     return (
-        state.new_project(CLUSTER, _cluster_regions(genesis, first)),
-        state.new_project(DEFAULT_PROJECT, _default_regions(genesis, first)),
+        state.build_new_project(CLUSTER, _build_cluster_regions(genesis, first)),
+        state.build_new_project(DEFAULT_PROJECT, _build_default_project_regions(genesis, first)),
     )
 
 
-def initial_rows(genesis: Genesis, chart: Chart) -> list[Row]:
-    """The rows a new store begins with: those of ``initial_projects``."""
-    return [row for project in initial_projects(genesis, chart) for row in state.rows_changed(None, project)]
+def build_initial_rows(genesis: Genesis, chart: Chart) -> list[Row]:
+    """Build the rows with which a new store begins, which are those of ``initial_projects``."""
+    return [row for project in initial_projects(genesis, chart) for row in state.iter_changed_rows(None, project)]
 
 
-def _cluster_regions(genesis: Genesis, chart: Chart) -> ClusterRegions:
+def _build_cluster_regions(genesis: Genesis, chart: Chart) -> ClusterRegions:
     identities = {
         each.principal: state.Identity(each.name, each.roles, each.projects)
         for each in sorted(genesis.identities, key=lambda each: each.principal)
     }
-    routed = [name for name in FLAGS if name.startswith("route.")] if genesis.routes else []
+    routed = [name for name in ALLOWED_FLAG_VALUES if name.startswith("route.")] if genesis.routes else []
     return ClusterRegions(
-        flags=state.Flags(values={name: state.Flag("legacy") for name in routed}),
-        identities=state.Identities(entries=MerkleMap(identities)),
-        settings=state.Settings(values=genesis.settings),
-        members=state.Members(nodes={node: state.ClusterMember() for node in genesis.nodes}),
-        chart=state.ChartInForce(chart_hash=chart.hash, version=chart.version),
+        flags=state.FlagsRegion(values={name: state.FeatureFlag("legacy") for name in routed}),
+        identities=state.IdentitiesRegion(entries=MerkleMap(identities)),
+        settings=state.SettingsRegion(values=genesis.settings),
+        members=state.MembersRegion(nodes={node: state.ClusterMember() for node in genesis.nodes}),
+        chart=state.ActiveChartRegion(chart_hash=chart.hash, version=chart.version),
     )
 
 
-def _default_regions(genesis: Genesis, chart: Chart) -> ProjectRegions:
-    """The regions of ``default``, which exists from the start. In a development cluster its boot is configured too,
-    since no other program may be there to do it."""
-    meta = state.Meta(
+def _build_default_project_regions(genesis: Genesis, chart: Chart) -> ProjectRegions:
+    """Build the regions of the project ``default``, which exists from the start.
+
+    In a development cluster its boot is configured too, since there may be no other program to do that.
+    """
+    meta = state.MetaRegion(
         phase="CREATED",
         version=chart.version,
         schema_hash=SCHEMA_HASH,
         chart_hash=chart.hash,
         project_id=DEFAULT_PROJECT,
-        created_hlc=str(ZERO),
+        created_hlc=str(ZERO_HLC),
     )
-    boot = state.Boot(phase="LICENSE_CHECK", node_id=cluster_id(genesis)) if genesis.insecure else state.Boot()
+    boot = (
+        state.BootRegion(phase="LICENSE_CHECK", node_id=cluster_id(genesis)) if genesis.insecure else state.BootRegion()
+    )
     return ProjectRegions(meta=meta, boot=boot)
 
 
-def _faults(genesis: Genesis) -> Iterator[str]:
+def _find_genesis_errors(genesis: Genesis) -> Iterator[str]:
     if not is_hex(genesis.nonce, 2 * NONCE_BYTES):
         yield f"nonce: expected {2 * NONCE_BYTES} hex digits"
     if len(genesis.nodes) not in limits.CLUSTER_SIZES:
         yield f"nodes: expected 1, 3 or 5, found {len(genesis.nodes)}"
     for node in genesis.nodes:
-        if not _is_label(node) or genesis.nodes.count(node) > 1:
-            yield f"nodes: {node[:80]!r} is not 1 to {_LABEL_MAX} of a-z, 0-9 and inner hyphens, or is listed twice"
+        if not _is_dns_label(node) or genesis.nodes.count(node) > 1:
+            yield (
+                f"nodes: {node[:80]!r} is not 1 to {_DNS_LABEL_CHARS_MAX} of a-z, 0-9 and inner hyphens, "
+                "or is listed twice"
+            )
     principals = [each.principal for each in genesis.identities]
     for name in principals:
-        if principal.key_of(name) is None or principal.normalise(name) != name or principals.count(name) > 1:
-            yield f"identities: {name[:120]!r} is not {principal.CANONICAL}<64 hex>, or is listed twice"
+        if principal.parse_public_key(name) is None or principal.normalise(name) != name or principals.count(name) > 1:
+            yield f"identities: {name[:120]!r} is not {principal.CANONICAL_PREFIX}<64 hex>, or is listed twice"
     for name, value in genesis.settings.items():
-        reason = fault(name, value)
+        reason = explain_invalid_setting(name, value)
         if reason is not None:
             yield f"settings: {reason}"
 
 
-def _is_label(text: str) -> bool:
-    """A DNS label, since a node's certificate names it ``<node>.<cluster_id>``."""
+def _is_dns_label(text: str) -> bool:
+    """Return whether the text is a DNS label.
+
+    A node's name must be one, since its certificate names it ``<node>.<cluster_id>``.
+    """
     return (
-        0 < len(text) <= _LABEL_MAX and _LABEL.issuperset(text) and not text.startswith("-") and not text.endswith("-")
+        0 < len(text) <= _DNS_LABEL_CHARS_MAX
+        and _DNS_LABEL_CHARS.issuperset(text)
+        and not text.startswith("-")
+        and not text.endswith("-")
     )

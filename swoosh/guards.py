@@ -16,15 +16,15 @@ import msgspec
 from swoosh import windows
 from swoosh.catalog import Context, Verdict, guard, passed, refused
 from swoosh.chart import Chart, Transition
-from swoosh.facts import Body, Known
+from swoosh.facts import Body, StoredFact
 from swoosh.proposal import DEFAULT_PROJECT
-from swoosh.state import Environment, Identity, Policy
+from swoosh.state import EnvironmentRegion, Identity, Policy
 
-BodyOf = TypeVar("BodyOf", bound=Body)
-_MINOR = frozenset(
+FactBodyT = TypeVar("FactBodyT", bound=Body)
+_MINOR_SEVERITIES = frozenset(
     {"none", "info", "informational", "note", "negligible", "low", "minor", "warning", "moderate", "medium"}
 )
-_NEVER_WITH_POLICY = ("node", "provider:")
+_ROLES_INCOMPATIBLE_WITH_POLICY = ("node", "provider:")
 
 
 # --- who --------------------------------------------------------------------------------------------------------------
@@ -33,37 +33,42 @@ _NEVER_WITH_POLICY = ("node", "provider:")
 @guard
 def authorised(c: Context) -> Verdict:
     """Reads the signer's roles in the project; refuses a signer who has none of the roles that may sign the step."""
-    lacking = may_sign(c.transition, c.roles, on_behalf=c.principal != c.signer)
+    lacking = explain_missing_permission(c.transition, c.roles, on_behalf=c.principal != c.signer)
     if lacking is not None:
         return refused(lacking)
     behalf = f" on behalf of {c.principal}" if c.principal != c.signer else ""
     return passed(f"{c.signer} holds {', '.join(c.roles)} and may sign {c.transition.name}{behalf}")
 
 
-def may_sign(transition: Transition, roles: tuple[str, ...], *, on_behalf: bool) -> str | None:
-    """Why a signer with these roles may not sign the transition, or None.
+def explain_missing_permission(transition: Transition, roles: tuple[str, ...], *, on_behalf: bool) -> str | None:
+    """Return why a signer with these roles may not sign the transition, or None if they may.
 
-    ``on_behalf`` means that the proposal names another principal than its signer. Only nodes may do that, and only for
+    ``on_behalf`` means that the proposal names a principal other than its signer. Only nodes may do that, and only for
     transitions that an agent or a proposer may sign.
     """
     wanted = " or ".join(transition.by)
     if on_behalf:
         if "node" not in roles:
-            return f"signing on behalf of others needs the role node; the signer has {_listed(roles)}"
+            return f"signing on behalf of others needs the role node; the signer has {_format_role_list(roles)}"
         if not any(entry == "agent" or entry.startswith("proposer") for entry in transition.by):
             return f"{transition.name} cannot be signed on behalf of others; it needs the role {wanted}"
         return None
-    held = [entry for entry in transition.by if _holds(roles, entry, transition.region)]
+    held = [entry for entry in transition.by if _satisfies_required_role(roles, entry, transition.region)]
     if not held:
-        return f"{transition.name} needs the role {wanted}; the signer has {_listed(roles)}"
-    if held == ["policy"] and any(role.startswith(_NEVER_WITH_POLICY) for role in roles):
-        return f"a policy key must belong to a person, and this one also serves a node or provider: {_listed(roles)}"
+        return f"{transition.name} needs the role {wanted}; the signer has {_format_role_list(roles)}"
+    if held == ["policy"] and any(role.startswith(_ROLES_INCOMPATIBLE_WITH_POLICY) for role in roles):
+        return (
+            "a policy key must belong to a person, and this one also serves a node or provider: "
+            f"{_format_role_list(roles)}"
+        )
     return None
 
 
-def _holds(roles: tuple[str, ...], entry: str, region: str) -> bool:
-    """Whether the roles satisfy an entry of ``by``: proposer:<region> counts as ``proposer``, and ``x:*`` as any
-    ``x:y``."""
+def _satisfies_required_role(roles: tuple[str, ...], entry: str, region: str) -> bool:
+    """Return whether the roles satisfy one entry of a transition's ``by``.
+
+    ``proposer:<region>`` counts as ``proposer``, and ``x:*`` as any ``x:y``.
+    """
     if entry == "proposer":
         entry = f"proposer:{region}"
     if entry == "proposer:any":
@@ -72,30 +77,32 @@ def _holds(roles: tuple[str, ...], entry: str, region: str) -> bool:
     return entry in roles or (bool(colon) and f"{kind}:*" in roles)
 
 
-def _listed(words: tuple[str, ...]) -> str:
+def _format_role_list(words: tuple[str, ...]) -> str:
     return ", ".join(words) or "none"
 
 
 def signed_by_operator(c: Context) -> bool:
-    """Whether an operator signs, and not on behalf of another principal."""
+    """Return whether the signer is an operator who is not signing on behalf of another principal."""
     return c.signer == c.principal and "operator" in c.roles
 
 
 def has_role(c: Context, principal: str, role: str) -> bool:
-    """Whether a principal holds a role in this project and was not revoked."""
+    """Return whether the principal has this role in the project and is not revoked."""
     return holds(c.registry.identity(principal), role, c.project)
 
 
 def holds(identity: Identity | None, role: str, project: str) -> bool:
-    """Whether an identity, if there is one, holds a role in a project and was not revoked."""
+    """Return whether the identity exists, is not revoked, and has this role in the project."""
     if identity is None or identity.revoked or role not in identity.roles:
         return False
     return not identity.projects or project in identity.projects
 
 
 def is_revoked(c: Context, principal: str) -> bool:
-    """Whether a principal was registered and then revoked. False for one that was never registered: a node may have
-    reported it."""
+    """Return whether the principal was registered and then revoked.
+
+    One that was never registered is not revoked, since a node may have reported it.
+    """
     identity = c.registry.cluster.identities.entries.get(principal)
     return identity is not None and identity.revoked
 
@@ -129,7 +136,7 @@ def regions_ready(c: Context) -> Verdict:
     r = c.regions
     phases = {"ingestion": r.ingestion.phase, "council": r.council.phase, "environment": r.environment.phase}
     waiting = [f"{region} is in phase {phase}, not yet READY" for region, phase in phases.items() if phase != "READY"]
-    moving = asset_in_flight(r.environment)
+    moving = find_pending_asset(r.environment)
     if moving:
         waiting.append(f"asset {moving} is still {r.environment.assets[moving].state}; wait for its receipt")
     return refused(*waiting) if waiting else passed("ingestion, council and environment are READY")
@@ -154,35 +161,42 @@ def hashes_match(c: Context) -> Verdict:
     return refused(*faults) if faults else passed(f"all regions stand on content {named.content_hash}")
 
 
-def is_grave(severity: str) -> bool:
-    """Whether a finding of this severity holds a project: high, critical, and the verdict quarantine of a policy.
+def is_blocking_severity(severity: str) -> bool:
+    """Return whether a finding of this severity blocks a project.
 
-    Scanners have words of their own. Those for less than high are known; any other, such as ``error`` or ``blocker``,
-    is taken to be grave.
+    That applies to high, critical, and a policy's verdict quarantine.
+
+    Scanners use severities of their own. Those below high are known, and any other, such as ``error`` or ``blocker``,
+    counts as blocking.
     """
-    return severity.strip().lower() not in _MINOR
+    return severity.strip().lower() not in _MINOR_SEVERITIES
 
 
-def judges_severity(chart: Chart) -> bool:
-    """Whether a chart judges findings by `is_grave`. Older ones know no grave word but quarantine."""
+def supports_any_severity(chart: Chart) -> bool:
+    """Return whether the chart evaluates findings with ``is_blocking_severity``.
+
+    In older charts, only the severity quarantine blocks.
+    """
     return "content_clear" in chart.project.transitions["INGESTION_VALIDATED"].guards
 
 
-def was_released(policy: Policy, rule: str, location: str, value_hash: str) -> bool:
-    """Whether a policy signer has released, or the policy allows, what this finding is about: the same value, or the
-    same place if it names no value."""
+def is_finding_released(policy: Policy, rule: str, location: str, value_hash: str) -> bool:
+    """Return whether a policy signer has released this finding, or the policy allows it.
+
+    Findings match by rule and value, or by rule and location if there is no value.
+    """
     return any(
         each.rule == rule and (each.value_hash == value_hash if value_hash else location and each.location == location)
         for each in (*(policy.released or ()), *(policy.allowed or ()))
     )
 
 
-def asset_in_flight(environment: Environment) -> str | None:
-    """The asset that awaits the answer to a request, if there is one."""
+def find_pending_asset(environment: EnvironmentRegion) -> str | None:
+    """Return the name of an asset whose request is still awaiting a response, or None."""
     moving = (name for name, asset in environment.assets.items() if asset.state in ("REQUESTED", "REVERTING"))
     return min(moving, default=None)
 
 
-def said(fact: Known, kind: type[BodyOf]) -> BodyOf:
-    """A fact's body as the type of its kind. It was checked against that type when it was accepted."""
+def said(fact: StoredFact, kind: type[FactBodyT]) -> FactBodyT:
+    """Convert a fact's body to the type of its kind. It was checked against that type when it was accepted."""
     return msgspec.convert(fact.body, kind)

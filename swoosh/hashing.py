@@ -1,7 +1,7 @@
-"""The hash function: SHA-256 over typed preimages.
+"""Computes SWOOSH's hashes, which are SHA-256 over typed preimages.
 
 Every preimage begins with ``swoosh/<kind>/v1`` and a line feed, so that values of different kinds never have the same
-hash. Hashes are written ``sha256-<64 hex>``. The two-level state hash uses the bare hex digits, since those are the
+hash. Hashes are written as ``sha256-<64 hex>``. The two-level state hash uses the bare hex digits, since those are the
 bytes that a reader concatenates (see docs/reference/state-hash.md).
 """
 
@@ -15,95 +15,100 @@ from typing import Any
 from swoosh import canonical
 from swoosh.errors import Malformed
 
-PREFIX = "sha256-"
-GENESIS = "genesis"
+HASH_PREFIX = "sha256-"
+GENESIS_STATE_HASH = "genesis"
 COMMIT_DIGITS_MIN = 7
-_HEX = frozenset("0123456789abcdef")
+_HEX_DIGITS = frozenset("0123456789abcdef")
 
 
-def preimage(kind: str, body: bytes) -> bytes:
-    """``swoosh/<kind>/v1\\n`` followed by the body."""
-    return _first_line(kind) + body
+def build_typed_preimage(kind: str, body: bytes) -> bytes:
+    """Prefix the body with ``swoosh/<kind>/v1`` and a line feed."""
+    return _build_type_prefix(kind) + body
 
 
 @cache
-def _first_line(kind: str) -> bytes:
+def _build_type_prefix(kind: str) -> bytes:
     return b"swoosh/" + kind.encode() + b"/v1\n"
 
 
-def digest_hex(kind: str, body: bytes) -> str:
-    """64 lower-case hex digits of the typed hash of ``body``."""
-    return sha256(_first_line(kind) + body).hexdigest()
+def compute_hex_digest(kind: str, body: bytes) -> str:
+    """Compute the typed hash of ``body``, as 64 lower-case hex digits."""
+    return sha256(_build_type_prefix(kind) + body).hexdigest()
 
 
 class IncrementalDigest:
-    """``digest_hex`` of a body that arrives in pieces."""
+    """Computes the same hash as ``compute_hex_digest``, for a body that arrives in pieces."""
 
     def __init__(self, kind: str) -> None:
-        self._hash = sha256(_first_line(kind))
+        self._hash = sha256(_build_type_prefix(kind))
 
     def add(self, piece: bytes) -> None:
-        """Append to the body."""
+        """Append a piece to the body that is being hashed."""
         self._hash.update(piece)
 
     def hex(self) -> str:
-        """The hash of the body so far."""
+        """Return the hash of the body so far, as hex digits."""
         return self._hash.hexdigest()
 
 
 def digest(kind: str, value: Any) -> str:
-    """``sha256-<hex>`` of the typed hash of the canonical bytes of ``value``."""
-    return PREFIX + digest_hex(kind, canonical.encode(value))
+    """Compute the typed hash of the canonical bytes of ``value``, as ``sha256-<hex>``."""
+    return HASH_PREFIX + compute_hex_digest(kind, canonical.encode(value))
 
 
-def hash_of_entries(entries: Mapping[str, Any]) -> str:
-    """The hash of entries of a collection, as ``GET /state`` serves them; None stands for one that does not exist."""
+def hash_entries(entries: Mapping[str, Any]) -> str:
+    """Hash entries of a collection as ``GET /state`` serves them. None stands for an entry that does not exist."""
     return digest("entries", entries)
 
 
 def digest_bytes(data: bytes) -> bytes:
-    """Plain SHA-256. Use it only to recognise bytes seen before, not as an address."""
+    """Compute the plain SHA-256 of the data.
+
+    Use it only to recognise bytes that were seen before, and not as an address.
+    """
     return sha256(data).digest()
 
 
 def digest_file(chunks: Iterable[bytes]) -> str:
-    """``sha256-<hex>`` of a file's plain bytes, to check that a copy is complete."""
+    """Compute the plain SHA-256 of a file's bytes as ``sha256-<hex>``, to check that a copy is complete."""
     found = sha256()
     for chunk in chunks:
         found.update(chunk)
-    return PREFIX + found.hexdigest()
+    return HASH_PREFIX + found.hexdigest()
 
 
 @lru_cache(maxsize=4_096)  # a transition looks its signer and its task up several times
-def key_path(key: str) -> str:
-    """The path of a key in a hash tree: the hex digits of its plain SHA-256."""
+def compute_merkle_path(key: str) -> str:
+    """Compute the path of a key in a Merkle tree, which is the hex digits of its plain SHA-256."""
     return sha256(key.encode()).hexdigest()
 
 
 def is_hex(text: str, digits: int) -> bool:
-    """Whether ``text`` is exactly so many lower-case hex digits."""
-    return len(text) == digits and _HEX.issuperset(text)
+    """Return whether ``text`` consists of exactly ``digits`` lower-case hex digits."""
+    return len(text) == digits and _HEX_DIGITS.issuperset(text)
 
 
 def is_commit(text: str) -> bool:
-    """Whether this is the full name of a git commit."""
+    """Return whether the text is a full git commit hash."""
     return len(text) in (40, 64) and is_hex(text, len(text))
 
 
-def names_result(named: str, result: str) -> bool:
-    """Whether somebody who names a result means this one. Of a commit, the first digits are enough, as in git."""
+def refers_to_result(named: str, result: str) -> bool:
+    """Return whether ``named`` refers to this result. For a commit, the first digits are enough, as in git."""
     return named == result or (len(named) >= COMMIT_DIGITS_MIN and is_commit(result) and result.startswith(named))
 
 
 def normalise(text: str, what: str = "hash") -> str:
-    """``sha256-<hex>`` from any accepted spelling: bare hex, ``sha256-`` or ``sha256:``; upper-case hex is folded.
+    """Convert a hash to ``sha256-<hex>``.
+
+    Accept bare hex and the prefixes ``sha256-`` and ``sha256:``, in upper or lower case.
 
     Raises:
-        Malformed: anything else.
+        Malformed: the text has any other form.
     """
-    if text.startswith(PREFIX) and is_hex(text[len(PREFIX) :], 64):
+    if text.startswith(HASH_PREFIX) and is_hex(text[len(HASH_PREFIX) :], 64):
         return text
     bare = text.lower().removeprefix("sha256-").removeprefix("sha256:")
     if not is_hex(bare, 64):
         raise Malformed(f"{what}: expected 64 hex digits, optionally after sha256- or sha256:, got {text[:80]!r}")
-    return PREFIX + bare
+    return HASH_PREFIX + bare

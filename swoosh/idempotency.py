@@ -18,7 +18,7 @@ from swoosh.wal import WalRecord
 
 
 class LedgerEntry(msgspec.Struct, frozen=True):
-    """What the ledger stores for an applied key."""
+    """Holds the result that the idempotency ledger stores for an applied key."""
 
     intent: str
     transition: str
@@ -31,16 +31,16 @@ class LedgerEntry(msgspec.Struct, frozen=True):
     decision: str
 
 
-def intent(project: str, transition: str, inputs_hash: str, principal: str) -> str:
-    """``sha256-…`` of a proposal's intent."""
+def compute_intent_hash(project: str, transition: str, inputs_hash: str, principal: str) -> str:
+    """Hash a proposal's intent: its project, transition, hash of the inputs, and principal."""
     return digest("intent", [project, transition, inputs_hash, principal])
 
 
-def entry_of(record: WalRecord, record_hash: str, decision: str) -> LedgerEntry:
-    """The entry that follows from a record and the id of its Decision Record."""
+def build_ledger_entry(record: WalRecord, record_hash: str, decision: str) -> LedgerEntry:
+    """Build the ledger entry for a WAL record. ``decision`` is the id of its Decision Record."""
     principal = record.on_behalf_of or record.signer
     return LedgerEntry(
-        intent=intent(record.project, record.transition_name, record.inputs_hash, principal),
+        intent=compute_intent_hash(record.project, record.transition_name, record.inputs_hash, principal),
         transition=record.transition_name,
         seq=record.seq,
         index=record.index,
@@ -52,15 +52,18 @@ def entry_of(record: WalRecord, record_hash: str, decision: str) -> LedgerEntry:
     )
 
 
-def digest_after(ledger_digest: str, idem_key: str, entry: LedgerEntry) -> str:
-    """The ledger's rolling digest after ``entry`` is added."""
+def advance_ledger_digest(ledger_digest: str, idem_key: str, entry: LedgerEntry) -> str:
+    """Return the ledger's rolling digest after ``entry`` is added."""
     return digest("ledger", [ledger_digest, idem_key, entry.intent, entry.record_hash])
 
 
-def recorded(
+def build_duplicate_outcome(
     entry: LedgerEntry, project: str, idem_key: str, *, quarantined: bool, guard_outcomes: tuple[GuardOutcome, ...] = ()
 ) -> Accepted:
-    """The answer to a key that was applied before, with the hashes of the original record, not HEAD's."""
+    """Build the outcome for a key that was already applied.
+
+    It has the hashes of the original record, and not those of HEAD.
+    """
     return Accepted(
         project=project,
         transition=entry.transition,
@@ -79,10 +82,10 @@ def recorded(
 
 
 def encode(entry: LedgerEntry) -> bytes:
-    """The row of an entry."""
+    """Encode a ledger entry as a row of the store."""
     return canonical.encode(entry)
 
 
-def decode(row: bytes) -> LedgerEntry:
-    """The entry of a row."""
+def decode_ledger_entry(row: bytes) -> LedgerEntry:
+    """Decode a ledger entry from a row of the store."""
     return msgspec.json.decode(row, type=LedgerEntry)

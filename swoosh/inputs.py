@@ -1,8 +1,8 @@
-"""Inputs that several transitions use, and checks of their members' form.
+"""Defines the inputs that several transitions use, and the checks of their fields' form.
 
-A transition's inputs are a frozen Struct that refuses unknown members. Only form is checked here, so that values in the
-state are bounded and can be keys of hashed objects; guards check the meaning. No regular expressions are used, because
-replicas of different builds must agree.
+A transition's inputs are a frozen Struct that refuses unknown fields. Only their form is checked here, so that values
+in the state are bounded and can be keys of hashed objects. Guards check their meaning. No regular expressions are used,
+because replicas of different builds must agree.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ import msgspec
 from msgspec import Meta
 
 from swoosh import limits, state
-from swoosh.addresses import PRINTABLE
+from swoosh.addresses import PRINTABLE_ASCII_CHARS
 from swoosh.catalog import inputs
-from swoosh.hashing import PREFIX, is_hex
+from swoosh.hashing import HASH_PREFIX, is_hex
 
 Text = Annotated[str, Meta(min_length=1, max_length=limits.TEXT_CHARS_MAX)]
 Word = Annotated[str, Meta(min_length=1, max_length=limits.NAME_CHARS_MAX)]
@@ -28,8 +28,8 @@ Count = Annotated[int, Meta(ge=0, le=limits.COUNT_MAX)]
 
 
 def is_printable(text: str) -> bool:
-    """Whether a text may be a key of a hashed object: printable ASCII without a space."""
-    return PRINTABLE.issuperset(text)
+    """Return whether the text is printable ASCII without spaces, and so may be a key of a hashed object."""
+    return PRINTABLE_ASCII_CHARS.issuperset(text)
 
 
 def check_names(what: str, *names: str) -> None:
@@ -63,7 +63,7 @@ def check_hashes(what: str, *hashes: str) -> None:
         ValueError: naming the first invalid one.
     """
     for text in hashes:
-        if not (text.startswith(PREFIX) and is_hex(text.removeprefix(PREFIX), 64)):
+        if not (text.startswith(HASH_PREFIX) and is_hex(text.removeprefix(HASH_PREFIX), 64)):
             raise ValueError(f"{what}: expected sha256- and 64 lower-case hex digits, got {text[:80]!r}")
 
 
@@ -78,7 +78,7 @@ def check_member(what: str, text: str, kind: type[StrEnum]) -> None:
 
 
 class Inputs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Base of every inputs type."""
+    """Serves as the base class of every transition's inputs."""
 
 
 @inputs
@@ -138,12 +138,12 @@ class Formation(Inputs, frozen=True):
 
     @property
     def kept(self) -> state.Formation:
-        """The form that the state stores."""
+        """Return the formation in the form that the state stores."""
         return state.Formation(tuple(sorted(self.optional_roles)), self.until_ms)
 
 
-class RoleDescription(Inputs, frozen=True):
-    """What agents are told about a role: its name for people, its purpose, and the skills that it needs."""
+class RoleDescriptionInput(Inputs, frozen=True):
+    """Describes a role to agents: its display name, its purpose, and the skills that it needs."""
 
     role: Word
     display_name: OptionalText = ""
@@ -156,7 +156,7 @@ class DescribedFormation(Formation, frozen=True):
     since 1970, 0 for no end), and what it tells them about the project and the roles."""
 
     project_name: OptionalText = ""
-    descriptions: Annotated[tuple[RoleDescription, ...], Meta(max_length=limits.ROLES_MAX)] = ()
+    descriptions: Annotated[tuple[RoleDescriptionInput, ...], Meta(max_length=limits.ROLES_MAX)] = ()
 
     def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
         """Also check that only the council's roles are described, each at most once."""
@@ -169,8 +169,10 @@ class DescribedFormation(Formation, frozen=True):
 
     @property
     def kept(self) -> state.Formation:
-        """The form that the state stores."""
-        descriptions = tuple(state.RoleDescription(**msgspec.structs.asdict(each)) for each in self.descriptions)
+        """Return the formation in the form that the state stores, including the project's name and the descriptions
+        of the roles.
+        """
+        descriptions = tuple(state.CouncilRoleDescription(**msgspec.structs.asdict(each)) for each in self.descriptions)
         return msgspec.structs.replace(
             super().kept, project_name=self.project_name or msgspec.UNSET, descriptions=descriptions or msgspec.UNSET
         )

@@ -1,7 +1,7 @@
-"""Laws that must hold after every accepted transition (Brief §12), whatever the guards decided.
+"""Checks the invariants that must hold after every accepted transition (Brief §12), whatever the guards decided.
 
-They catch bugs in guards: a transition that would break a law is refused with INTERNAL, and nothing is repaired. A law
-about a single region is checked only when that region changes.
+They catch bugs in guards. A transition that would break an invariant is refused with INTERNAL, and nothing is repaired.
+An invariant about a single region is checked only when that region changes.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from swoosh.chart import Transition
 from swoosh.errors import InvariantBroken
 from swoosh.hashing import digest
 from swoosh.hlc import HLC
-from swoosh.state import SERVED, ProjectRegions, Regions, Tasks
+from swoosh.state import SERVED_REGION_NAMES, ProjectRegions, Regions, Tasks
 
-_PLANNED = ("WORK", "REVIEW", "REVERB")
-_BOUNDS = {
+_PHASES_REQUIRING_PLAN = ("WORK", "REVIEW", "REVERB")
+_COLLECTION_SIZE_LIMITS = {
     "ingestion": (
         ("source_set", "sources", limits.SOURCES_MAX),
         ("previous", "versions", limits.VERSIONS_KEPT),
@@ -36,14 +36,17 @@ _BOUNDS = {
     ),
     "policy": (("findings", "findings", limits.FINDINGS_MAX),),
 }
-"""{region: (collection, name of its entries, maximum number)}."""
+"""Maps each region to its bounded collections, each with its attribute, the word for its entries, and its maximum
+size.
+"""
 
 
-def check_frame(transition: Transition, changed: Mapping[str, Any]) -> None:
-    """Check that an effect changes only its own region and those the chart lists under ``also``, unless it erases.
+def check_changed_regions(transition: Transition, changed: Mapping[str, Any]) -> None:
+    """Check that an effect changes only its own region and those that the chart lists under ``also``, unless the
+    transition erases.
 
     Raises:
-        InvariantBroken: naming the regions outside the frame.
+        InvariantBroken: it changes other regions, which the message names.
     """
     outside = set(changed) - {transition.region, *transition.also}
     if outside and not transition.erases:
@@ -51,43 +54,43 @@ def check_frame(transition: Transition, changed: Mapping[str, Any]) -> None:
 
 
 def check(transition: Transition, before: Regions, after: Regions) -> None:
-    """Check every law on the state before and after an accepted transition.
+    """Check every invariant against the states before and after an accepted transition.
 
     Raises:
-        InvariantBroken: naming the first law that does not hold, and the values.
+        InvariantBroken: one does not hold. The message names the first such invariant, and the values.
     """
-    for fault in _laws(transition, before, after):
+    for fault in _find_invariant_violations(transition, before, after):
         raise InvariantBroken(f"{transition.name}: {fault}")
 
 
-def _laws(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
-    yield from _order_moves_on(before, after)
-    yield from _epochs_advance_once(transition, before, after)
+def _find_invariant_violations(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
+    yield from _check_hlc_advances(before, after)
+    yield from _check_epochs_advance_once(transition, before, after)
     if isinstance(before, ProjectRegions) and isinstance(after, ProjectRegions):
-        yield from _execution_stands_on_ready_regions(before, after)
+        yield from _check_execution_preconditions(before, after)
         if after.council is not before.council:
-            yield from _council_rests_on_its_certificate(after)
-        yield from _flags_follow_phases(after)
-        yield from _collections_are_bounded(before, after)
-        yield from _added_tasks_fit(before.tasks, after.tasks)
+            yield from _check_council_certificate(after)
+        yield from _check_flags_match_phases(after)
+        yield from _check_collection_sizes(before, after)
+        yield from _check_task_limit(before.tasks, after.tasks)
 
 
-def _order_moves_on(before: Regions, after: Regions) -> Iterator[str]:
+def _check_hlc_advances(before: Regions, after: Regions) -> Iterator[str]:
     old, new = before.hlc_last, after.hlc_last
     earlier, later = HLC.parse(old.hlc), HLC.parse(new.hlc)
     if (later, new.signer, new.idem_key) <= (earlier, old.signer, old.idem_key):
         yield f"time went from {earlier} to {later}"
 
 
-def _epochs_advance_once(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
-    names, expected = SERVED[type(after)], dict(before.epoch)
+def _check_epochs_advance_once(transition: Transition, before: Regions, after: Regions) -> Iterator[str]:
+    names, expected = SERVED_REGION_NAMES[type(after)], dict(before.epoch)
     for region in (transition.region, *transition.also):
         expected[names[region]] = expected.get(names[region], 0) + 1
     if after.epoch != expected:
         yield f"epochs are {after.epoch}, expected was {expected}"
 
 
-def _execution_stands_on_ready_regions(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
+def _check_execution_preconditions(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
     begun = before.lifecycle.phase != "EXECUTION" and after.lifecycle.phase == "EXECUTION"
     locked = before.execution.phase == "PLAN" and after.execution.phase == "WORK"
     if begun or locked:
@@ -97,45 +100,47 @@ def _execution_stands_on_ready_regions(before: ProjectRegions, after: ProjectReg
         hashes = {after.ingestion.content_hash, after.council.basis, after.environment.basis}
         if len(hashes) != 1 or "" in hashes:
             yield f"execution entered on different content: {sorted(hashes)}"
-    if after.execution.phase in _PLANNED and after.execution.plan is None:
+    if after.execution.phase in _PHASES_REQUIRING_PLAN and after.execution.plan is None:
         yield f"execution in {after.execution.phase} without a plan"
     if after.execution.phase != "IDLE" and after.lifecycle.phase not in ("EXECUTION", "TERMINATED"):
         yield f"execution in {after.execution.phase} while the lifecycle is in {after.lifecycle.phase}"
 
 
-def _council_rests_on_its_certificate(after: ProjectRegions) -> Iterator[str]:
+def _check_council_certificate(after: ProjectRegions) -> Iterator[str]:
     council = after.council
     if council.phase not in ("TOOLING_SYNC", "READY"):
         return
     if council.certificate is None or council.certificate.member_set_hash != council.member_set_hash:
         yield "the certificate does not match the elected set"
-    if council.member_set_hash != digest("members", [_member(m) for m in council.members]):
+    if council.member_set_hash != digest("members", [_member_to_dict(m) for m in council.members]):
         yield "member_set_hash is not the hash of the members"
 
 
-def _member(member: Any) -> dict[str, str]:
+def _member_to_dict(member: Any) -> dict[str, str]:
     return {"role": member.role, "agent": member.agent, "principal": member.principal}
 
 
-def _flags_follow_phases(after: ProjectRegions) -> Iterator[str]:
+def _check_flags_match_phases(after: ProjectRegions) -> Iterator[str]:
     if after.policy.quarantined != (after.policy.phase == "QUARANTINED"):
         yield f"Policy.Quarantined is {after.policy.quarantined} in phase {after.policy.phase}"
     if after.boot.licensed != (after.boot.phase == "LICENSED"):
         yield f"Boot.Licensed is {after.boot.licensed} in phase {after.boot.phase}"
 
 
-def _collections_are_bounded(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
-    for region, bounds in _BOUNDS.items():
-        held = getattr(after, region)
-        if held is not getattr(before, region):
-            for attribute, what, most in bounds:
-                size = len(getattr(held, attribute))
-                if size > most:
-                    yield f"{size} {what}, at most {most} are kept"
+def _check_collection_sizes(before: ProjectRegions, after: ProjectRegions) -> Iterator[str]:
+    for region, bounds in _COLLECTION_SIZE_LIMITS.items():
+        region_state = getattr(after, region)
+        if region_state is not getattr(before, region):
+            for attribute, what, maximum in bounds:
+                size = len(getattr(region_state, attribute))
+                if size > maximum:
+                    yield f"{size} {what}, at most {maximum} are kept"
 
 
-def _added_tasks_fit(before: Tasks, after: Tasks) -> Iterator[str]:
-    """Finished tasks do not count, and they may be opened again on a full board."""
+def _check_task_limit(before: Tasks, after: Tasks) -> Iterator[str]:
+    """Report added tasks that exceed the limit. Finished tasks do not count, and they may be reopened on a full
+    board.
+    """
     has_grown = len(after.entries) > max(len(before.entries), limits.TASKS_MAX)
     if has_grown and after.count_against_limit > limits.TASKS_MAX:
         yield f"{after.count_against_limit} unfinished tasks, at most {limits.TASKS_MAX} can be added"

@@ -1,6 +1,6 @@
-"""All fixed limits in one table.
+"""Lists all fixed limits in one place.
 
-A change of a limit that the reducer uses needs a new chart version, because replicas of different builds must agree.
+Changing a limit that the reducer uses requires a new chart version, because replicas of different builds must agree.
 Numbers that an operator may change at run time are settings (settings.py).
 """
 

@@ -1,16 +1,16 @@
-"""The only mutable part of the core: the committed state, and the entries the leader has in flight on top of it.
+"""Holds the only mutable part of the core: the committed state, and the leader's uncommitted entries on top of it.
 
 ``Machine.apply`` works as in any replicated state machine: every node calls it in log order, once per index, with the
 same bytes. It is deterministic, returns a value for any input, reads no clock, and does no I/O except reading through
-its ``Source``. It returns its changes as an ``Applied``, which the caller writes in one batch. Only ``apply`` may
+its ``StateSource``. It returns its changes as an ``Applied``, which the caller writes in one batch. Only ``apply`` may
 change the state.
 
-The leader reduces each proposal before it enters the log, on the state as it will be after everything in flight has
-committed (``Pending``). It reuses that result when the same entry is committed, so the leader and each follower reduce
-a proposal only once.
+The leader reduces each proposal before it enters the log, on the state as it will be after all uncommitted entries have
+committed (``PendingEntries``). It reuses that result when the same entry is committed, so the leader and each follower
+reduce a proposal only once.
 
-Every entry is judged by the chart that is in force in the state before it. ``CHART_ACTIVATED`` puts another one into
-force, from the next entry on.
+Every entry is evaluated with the chart that is active in the state before it. ``CHART_ACTIVATED`` activates another
+chart from the next entry on.
 """
 
 from __future__ import annotations
@@ -26,67 +26,72 @@ import msgspec
 import swoosh.regions  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import diff, facts, limits, proposal, retention, state, submission
 from swoosh import entry as log_entry
-from swoosh.catalog import Registry, bind
+from swoosh.catalog import SharedRegistry, check_chart_bindings
 from swoosh.chart import Chart
 from swoosh.decision import DecisionRecord
-from swoosh.entry import NOTES, BatchItem, FactItem, Item, LogEntry, Note, ProposalItem, answer_count
-from swoosh.errors import ChartError, Corrupt, InvariantBroken, Malformed
-from swoosh.facts import FactBoard, Known
+from swoosh.entry import NOTE_TYPES, FactItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem, count_item_outcomes
+from swoosh.errors import ChartError, CorruptDataError, InvariantBroken, Malformed
+from swoosh.facts import FactBoard, StoredFact
 from swoosh.hashing import digest, digest_bytes
 from swoosh.idempotency import LedgerEntry
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Accepted, Code, FactAccepted, ItemOutcome, Refused
 from swoosh.principal import normalise
-from swoosh.proposal import CLUSTER, PREVIOUS, Normal
-from swoosh.reducer import Place, Step, reduce
-from swoosh.retention import Removal
+from swoosh.proposal import CLUSTER, PREVIOUS_STATE_REF, NormalizedProposal
+from swoosh.reducer import AppliedTransition, Place, reduce
+from swoosh.retention import RecordRemoval
 from swoosh.state import Project, Row
 from swoosh.submission import SubmissionRecord
 from swoosh.wal import WalRecord
 
-ENDS_THE_PROCESS = (MemoryError, RecursionError, OSError, SystemError, Corrupt)
-"""Exceptions that mean a fault of this process or its store, not of the proposal."""
-FOLD_AT = 256
-"""After so many changed projects their heads are added to the tree, so that computing the hash never takes long."""
+FATAL_ERRORS = (MemoryError, RecursionError, OSError, SystemError, CorruptDataError)
+"""These exceptions indicate a failure of this process or its store, and not a bad proposal."""
+UNHASHED_PROJECTS_MAX = 256
+"""Once this many projects have changed, their heads are added to the Merkle tree, so that computing the hash never
+takes long.
+"""
 
 
 class Position(msgspec.Struct, frozen=True):
-    """The last applied entry. ``stamp_us`` is the newest leader stamp seen; a Raft no-op moves only the index."""
+    """Identifies the last applied entry.
+
+    ``stamp_us`` is the newest leader time stamp, since a Raft no-op advances only the index.
+    """
 
     index: int
     term: int
     stamp_us: int
 
 
-class HeadSummary(NamedTuple):
-    """A project's part in the cluster hash."""
+class ProjectHeadHashes(NamedTuple):
+    """Holds the hashes that one project contributes to the cluster hash."""
 
     state_hash: str
     wal_head: str
     ledger_digest: str
 
 
-class Source(Protocol):
-    """What a Machine reads. Everything it returns is as of ``position``."""
+class StateSource(Protocol):
+    """Provides the stored state that a Machine reads. Everything that it returns is as of ``position``."""
 
     def position(self) -> Position: ...
 
-    def projects(self) -> Iterator[tuple[str, HeadSummary]]: ...
+    def projects(self) -> Iterator[tuple[str, ProjectHeadHashes]]: ...
 
     def project(self, project_id: str) -> Project | None: ...
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None: ...
 
-    def facts(self) -> Iterator[Known]: ...
+    def facts(self) -> Iterator[StoredFact]: ...
 
 
 class Applied(NamedTuple):
-    """Everything one entry changed. The caller writes it in one batch, together with the entry's index.
+    """Holds everything that one entry changed. The caller writes it in one batch, together with the entry's index.
 
-    ``outcomes`` has one per proposal and fact, in order, with batches flattened. ``submissions`` are paired with the
-    sequence numbers of their records. ``forgotten`` are facts that were removed from the board before ``facts`` were
-    added. ``notes`` are passed on unchanged. ``removals`` name the records to delete, with their keys. They may
-    include records of this entry.
+    ``outcomes`` has one outcome per proposal and fact, in order, with batches flattened. ``submissions`` are paired
+    with the sequence numbers of their records. ``forgotten`` are the facts that were removed from the board before
+    ``facts`` were added. ``notes`` are passed on unchanged. ``removals`` name the records to delete, with their keys,
+    and may include records of this entry.
     """
 
     position: Position
@@ -96,16 +101,16 @@ class Applied(NamedTuple):
     records: tuple[tuple[WalRecord, bytes], ...] = ()
     decisions: tuple[tuple[DecisionRecord, bytes], ...] = ()
     submissions: tuple[tuple[int, SubmissionRecord], ...] = ()
-    facts: tuple[Known, ...] = ()
-    forgotten: tuple[Known, ...] = ()
+    facts: tuple[StoredFact, ...] = ()
+    forgotten: tuple[StoredFact, ...] = ()
     notes: tuple[Note, ...] = ()
-    removals: tuple[Removal, ...] = ()
+    removals: tuple[RecordRemoval, ...] = ()
 
 
-class Layer:
-    """The changes of one entry on top of the state below it. Later proposals are judged on this view."""
+class StateOverlay:
+    """Holds the changes of one entry on top of the state below it. Later proposals are evaluated on this view."""
 
-    def __init__(self, below: Machine | Layer, chart: Chart) -> None:
+    def __init__(self, below: Machine | StateOverlay, chart: Chart) -> None:
         self._below = below
         self._registry = below.registry
         self.chart = chart
@@ -114,17 +119,17 @@ class Layer:
         """The chart in force in the state below. An entry of this layer must name it."""
         self.projects: dict[str, Project] = {}
         self.entries: dict[tuple[str, str], LedgerEntry] = {}
-        self.steps: list[Step] = []
-        self.known: list[Known] = []
-        self.forgotten: list[Known] = []
+        self.steps: list[AppliedTransition] = []
+        self.known: list[StoredFact] = []
+        self.forgotten: list[StoredFact] = []
         self.notes: list[Note] = []
 
     @property
-    def registry(self) -> Registry:
+    def registry(self) -> SharedRegistry:
         return self._registry
 
-    def rest_on(self, below: Machine) -> None:
-        """Use ``below`` as the state below, after it absorbed the previous one."""
+    def rebase_onto(self, below: Machine) -> None:
+        """Use ``below`` as the underlying state, after it has absorbed the previous overlay."""
         self._below = below
 
     def project(self, project_id: str) -> Project | None:
@@ -135,37 +140,41 @@ class Layer:
         held = self.entries.get((project_id, idem_key))
         return self._below.ledger(project_id, idem_key) if held is None else held
 
-    def judge(self, place: Place, item: Item | Note) -> tuple[ItemOutcome, ...]:
-        """Reduce one item on this layer and keep the accepted changes. Returns one outcome per proposal or fact."""
-        if isinstance(item, NOTES):
+    def evaluate_item(self, place: Place, item: Item | Note) -> tuple[ItemOutcome, ...]:
+        """Reduce one item on this overlay, and keep the accepted changes. Return one outcome per proposal or fact."""
+        if isinstance(item, NOTE_TYPES):
             self.notes.append(item)
             return ()
         match item:
             case ProposalItem():
-                return (self._judge_proposal(place, item),)
-            case BatchItem(proposals=proposals):
-                return tuple(self._judge_chained(place, proposals))
+                return (self._evaluate_proposal(place, item),)
+            case SignedBatchItem(proposals=proposals):
+                return tuple(self._evaluate_batch(place, proposals))
             case FactItem():
-                return (self._judge_fact(place, item),)
+                return (self._evaluate_fact(place, item),)
 
-    def explained(self, outcomes: Iterable[ItemOutcome]) -> tuple[ItemOutcome, ...]:
-        """The outcomes of this layer's items. Those accepted now also list what they would change."""
-        found: list[ItemOutcome] = []
-        stood: dict[str, Project] = {}
+    def attach_field_changes(self, outcomes: Iterable[ItemOutcome]) -> tuple[ItemOutcome, ...]:
+        """Return the outcomes of this overlay's items, and add to each newly accepted one the fields that it would
+        change.
+        """
+        results: list[ItemOutcome] = []
+        latest_projects: dict[str, Project] = {}
         steps = iter(self.steps)
         for outcome in outcomes:
             if not isinstance(outcome, Accepted) or outcome.duplicate:
-                found.append(outcome)
+                results.append(outcome)
                 continue
             after = next(steps).project
-            before = stood.get(after.id) or self._below.project(after.id) or state.absent(after.id)
-            stood[after.id] = after
-            moved = tuple(diff.changes(before.regions, after.regions))
-            found.append(msgspec.structs.replace(outcome, changes=moved))
-        return tuple(found)
+            before = (
+                latest_projects.get(after.id) or self._below.project(after.id) or state.build_absent_project(after.id)
+            )
+            latest_projects[after.id] = after
+            field_changes = tuple(diff.diff_regions(before.regions, after.regions))
+            results.append(msgspec.structs.replace(outcome, changes=field_changes))
+        return tuple(results)
 
-    def absorb(self, above: Layer) -> None:
-        """Add the changes of the layer above."""
+    def merge_overlay(self, above: StateOverlay) -> None:
+        """Merge the changes of the overlay above into this one."""
         self.projects.update(above.projects)
         self.entries.update(above.entries)
         self.steps += above.steps
@@ -173,10 +182,10 @@ class Layer:
         self.forgotten += above.forgotten
         self._registry = above.registry
 
-    def applied(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
-        """The changes of this layer, as rows and records."""
+    def build_applied(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
+        """Collect the changes of this overlay as rows and records."""
         changes = [(self._below.project(project_id), after) for project_id, after in self.projects.items()]
-        rows = [row for before, after in changes for row in state.rows_changed(before, after)]
+        rows = [row for before, after in changes for row in state.iter_changed_rows(before, after)]
         board = self._registry.facts
         return Applied(
             position=position,
@@ -185,114 +194,118 @@ class Layer:
             ledger=tuple((pid, key, entry) for (pid, key), entry in self.entries.items()),
             records=tuple((step.record, step.record_bytes) for step in self.steps),
             decisions=tuple((step.decision, step.decision_bytes) for step in self.steps),
-            submissions=tuple(_submissions(self.steps)),
+            submissions=tuple(_derive_submissions(self.steps)),
             facts=tuple(fact for fact in self.known if board.get(fact.kind, fact.subject)),
             forgotten=tuple(self.forgotten),
             notes=tuple(self.notes),
-            removals=tuple(filter(None, starmap(retention.removal_between, changes))),
+            removals=tuple(filter(None, starmap(retention.find_removal_between, changes))),
         )
 
-    def _judge_chained(self, place: Place, proposals: tuple[ProposalItem, ...]) -> Iterator[ItemOutcome]:
-        """Judge the proposals of a batch. ``@prev`` stands for the state hash that the previous proposal of the same
-        project produced."""
+    def _evaluate_batch(self, place: Place, proposals: tuple[ProposalItem, ...]) -> Iterator[ItemOutcome]:
+        """Evaluate the proposals of a batch.
+
+        ``@prev`` stands for the state hash that the previous proposal of the same project produced.
+        """
         produced: dict[str, str | None] = {}
         for item in proposals:
-            outcome = self._judge_proposal(place, item, produced)
+            outcome = self._evaluate_proposal(place, item, produced)
             produced[outcome.project] = outcome.state_post_hash if isinstance(outcome, Accepted) else None
             yield outcome
 
-    def _judge_proposal(
+    def _evaluate_proposal(
         self, place: Place, item: ProposalItem, produced: Mapping[str, str | None] | None = None
     ) -> Accepted | Refused:
         try:
-            sent = proposal.read(item.sent, item.trusted)
+            sent = proposal.parse_proposal(item.sent, item.trusted)
         except Malformed as error:
             return Refused(error.code, (error.reason,))
-        if sent.head == PREVIOUS:
+        if sent.head == PREVIOUS_STATE_REF:
             head = (produced or {}).get(sent.project)
             if head is None:
-                return self._refuse_chained(sent)
+                return self._refuse_broken_chain(sent)
             sent = sent._replace(head=head)
         try:
             result = reduce(self.chart, self, place, sent, voters=item.voters, trusting=item.trusted)
-        except ENDS_THE_PROCESS:
+        except FATAL_ERRORS:
             raise
         except Exception as error:
-            return _internal(sent, error)
-        if isinstance(result, Step):
-            self._keep(result)
+            return _build_internal_refusal(sent, error)
+        if isinstance(result, AppliedTransition):
+            self._record_transition(result)
             return result.outcome
         return result
 
-    def _refuse_chained(self, sent: Normal) -> Refused:
+    def _refuse_broken_chain(self, sent: NormalizedProposal) -> Refused:
         held = self.project(sent.project)
-        head, last = (held.state_hash, held.regions.hlc_last.hlc) if held else (state.GENESIS_HASH, "")
+        head, last = (held.state_hash, held.regions.hlc_last.hlc) if held else (state.EMPTY_PROJECT_STATE_HASH, "")
         reason = "@prev refers to the proposal before it in the same batch and project, and none was accepted there"
         return Refused(
             Code.STALE_STATE, (reason,), sent.project, sent.transition, sent.idem_key, head=head, hlc_last=last
         )
 
-    def _keep(self, step: Step) -> None:
+    def _record_transition(self, step: AppliedTransition) -> None:
         self.projects[step.project.id] = step.project
         self.entries[step.project.id, step.outcome.idem_key] = step.ledger_entry
         self.steps.append(step)
         if step.project.id == CLUSTER:
-            self._registry = self._registry._replace(cluster=state.as_cluster(step.project.regions))
-        elif retention.erasure_of(step.project.regions):
-            self._forget_facts_about(step.project.id)
+            self._registry = self._registry._replace(cluster=state.as_cluster_regions(step.project.regions))
+        elif retention.get_last_erasure(step.project.regions):
+            self._drop_project_facts(step.project.id)
 
-    def _forget_facts_about(self, project_id: str) -> None:
-        """Only the subject of a health fact is a project."""
+    def _drop_project_facts(self, project_id: str) -> None:
+        """Remove the project's health fact, which is the only kind of fact whose subject is a project."""
         board = self._registry.facts
         if known := board.get("health", project_id):
             self.forgotten.append(known)
-            self._registry = self._registry._replace(facts=board.without([known]))
+            self._registry = self._registry._replace(facts=board.without_facts([known]))
 
-    def _judge_fact(self, place: Place, item: FactItem) -> FactAccepted | Refused:
+    def _evaluate_fact(self, place: Place, item: FactItem) -> FactAccepted | Refused:
         try:
-            fact = facts.decode(item.sent)
+            fact = facts.decode_fact(item.sent)
         except Malformed as error:
             return Refused(Code.FACT_REFUSED, (error.reason,))
         provider = normalise(fact.provider)
         try:
-            refusal = self._fact_refusal(place, fact, provider)
-        except ENDS_THE_PROCESS:
+            refusal = self._explain_fact_refusal(place, fact, provider)
+        except FATAL_ERRORS:
             raise
         except Exception as error:
-            return _refused(Code.INTERNAL, type(error).__name__)
+            return _build_refusal(Code.INTERNAL, type(error).__name__)
         if refusal is not None:
             return Refused(Code.FACT_REFUSED, (refusal,))
-        known, outdated = facts.known(fact, provider), self._outdated(place, fact)
+        known, outdated = facts.build_stored_fact(fact, provider), self._find_outdated_facts(place, fact)
         self.known.append(known)
         self.forgotten += outdated
-        self._registry = self._registry._replace(facts=self._registry.facts.without(outdated).set(known))
+        self._registry = self._registry._replace(facts=self._registry.facts.without_facts(outdated).set(known))
         return FactAccepted(known.kind, known.subject, known.digest, place.index)
 
-    def _outdated(self, place: Place, fact: facts.Fact) -> list[Known]:
-        """The outdated facts to remove when this one arrives. Only the few in the same leaf are checked; that is enough
-        to keep the board small when agents come and go under new names. A fact is removed only when it is too old to be
-        accepted again. The license authority's last word counts until it says another; that about the earlier cluster,
-        until a restored one has its own."""
+    def _find_outdated_facts(self, place: Place, fact: facts.SubmittedFact) -> list[StoredFact]:
+        """Find the outdated facts to remove when this fact arrives.
+
+        Only the few in the same leaf are checked, which is enough to keep the board small when agents come and go under
+        new names. A fact is removed only when it is too old to be accepted again. A license fact stays until the
+        authority sends another, and the one about an earlier cluster counts until the restored cluster has its own.
+        """
         registry, now_ms = self._registry, place.stamp_us // 1000
-        kept = "license" if self.chart.keeps_license else None
+        kept = "license" if self.chart.keeps_license_facts else None
         return [
             known
-            for known in registry.facts.beside(fact.kind, fact.subject)
+            for known in registry.facts.iter_facts_in_same_leaf(fact.kind, fact.subject)
             if known.kind != kept
             and max(known.expires_at, known.observed_at + registry.setting(f"{known.kind}_age_ms")) + facts.KEPT_MS
             < now_ms
         ]
 
-    def _fact_refusal(self, place: Place, fact: facts.Fact, provider: str) -> str | None:
+    def _explain_fact_refusal(self, place: Place, fact: facts.SubmittedFact, provider: str) -> str | None:
         identity = self._registry.identity(provider)
         roles = () if identity is None else identity.roles
         if f"provider:{fact.kind}" not in roles and "provider:*" not in roles:
             return f"{provider[:120]} lacks the role provider:{fact.kind}"
         board = self._registry.facts
         held = board.get(fact.kind, fact.subject)
-        if held is None and len(board.entries) >= limits.FACTS_MAX and not self._outdated(place, fact):
+        if held is None and len(board.entries) >= limits.FACTS_MAX and not self._find_outdated_facts(place, fact):
             return f"the cluster keeps {len(board.entries)} facts, which is the limit; wait until some expire"
-        return facts.refusal(
+        return facts.explain_fact_refusal(
             fact,
             held,
             now_ms=place.stamp_us // 1000,
@@ -302,36 +315,43 @@ class Layer:
         )
 
 
-class Speculation(msgspec.Struct, frozen=True):
-    """An entry judged on pending state; ``digest`` is the digest of its bytes."""
+class SpeculativeResult(msgspec.Struct, frozen=True):
+    """Holds the result of an entry that was evaluated on uncommitted state.
+
+    ``digest`` is the digest of the entry's bytes.
+    """
 
     index: int
     term: int
     digest: bytes
-    layer: Layer
+    layer: StateOverlay
     applied: Applied
 
 
-class Pending:
-    """The entries that the leader appended and that are not yet committed: one layer per entry, oldest first."""
+class PendingEntries:
+    """Holds the entries that the leader has appended and that are not committed yet, as one overlay per entry,
+    oldest first.
+    """
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._speculations: deque[Speculation] = deque()
+        self._speculations: deque[SpeculativeResult] = deque()
 
-    def open(self) -> Layer:
-        """A new layer on top of everything in flight. It is discarded unless ``push`` adds it."""
+    def open_overlay(self) -> StateOverlay:
+        """Create an overlay on top of all uncommitted entries. It is discarded unless ``push`` adds it."""
         below = self._speculations[-1].layer if self._speculations else self._machine
-        return Layer(below, self._machine.chart_of(below.registry))
+        return StateOverlay(below, self._machine.chart_of(below.registry))
 
-    def push(self, place: Place, data: bytes, layer: Layer, outcomes: Iterable[ItemOutcome]) -> None:
+    def push(self, place: Place, data: bytes, layer: StateOverlay, outcomes: Iterable[ItemOutcome]) -> None:
         """Keep the result of an entry that is now being appended to the log."""
-        applied = layer.applied(Position(place.index, place.term, place.stamp_us), outcomes)
-        self._speculations.append(Speculation(place.index, place.term, digest_bytes(data), layer, applied))
+        applied = layer.build_applied(Position(place.index, place.term, place.stamp_us), outcomes)
+        self._speculations.append(SpeculativeResult(place.index, place.term, digest_bytes(data), layer, applied))
 
-    def take(self, index: int, term: int, data: bytes) -> Speculation | None:
-        """The result for exactly this entry on exactly this state. None if there is none: then all pending results are
-        invalid."""
+    def pop_matching_result(self, index: int, term: int, data: bytes) -> SpeculativeResult | None:
+        """Remove and return the result for exactly this entry on exactly this state.
+
+        If there is none, discard all pending results and return None.
+        """
         if self._speculations:
             oldest = self._speculations.popleft()
             if (oldest.index, oldest.term) == (index, term) and oldest.digest == digest_bytes(data):
@@ -339,15 +359,16 @@ class Pending:
         self.clear()
         return None
 
-    def steps(self) -> Iterator[Step]:
-        """Every accepted transition in flight, oldest first."""
+    def iter_transitions(self) -> Iterator[AppliedTransition]:
+        """Yield every accepted transition that is not committed yet, oldest first."""
         return chain.from_iterable(speculation.layer.steps for speculation in self._speculations)
 
-    def settle(self) -> None:
-        """The oldest entry is committed. Put the next layer directly on the committed state, so that the chain of
-        layers stays short."""
+    def rebase_after_commit(self) -> None:
+        """Put the next overlay directly on the committed state once the oldest entry is committed, so that the
+        chain of overlays stays short.
+        """
         if self._speculations:
-            self._speculations[0].layer.rest_on(self._machine)
+            self._speculations[0].layer.rebase_onto(self._machine)
 
     def clear(self) -> None:
         """Drop all pending results, because leadership was lost or other entries were committed."""
@@ -355,60 +376,67 @@ class Pending:
 
 
 class Machine:
-    """The committed state of every project. Only ``apply`` changes it.
+    """Holds the committed state of every project. Only ``apply`` changes it.
 
     Args:
-        chart: the chart of this build, with the ``others`` that the log may name.
-        cluster_id: the identity signatures are bound to.
+        chart: is the chart of this build, with the ``others`` that the log may name.
+        cluster_id: is the id to which signatures are bound.
         source: reads projects, ledger and facts on demand.
 
     Raises:
         ChartError: a chart names something that the code lacks.
     """
 
-    def __init__(self, chart: Chart, cluster_id: str, source: Source) -> None:
-        for each in chart.every():
-            bind(each)
+    def __init__(self, chart: Chart, cluster_id: str, source: StateSource) -> None:
+        for each in chart.list_all_charts():
+            check_chart_bindings(each)
         self.build = chart
         self.cluster_id = cluster_id
         self.position = source.position()
-        self.pending = Pending(self)
+        self.pending = PendingEntries(self)
         self._source = source
         self._projects: dict[str, Project] = {}
-        self._heads: MerkleMap[HeadSummary] = MerkleMap(dict(source.projects()))
+        self._heads: MerkleMap[ProjectHeadHashes] = MerkleMap(dict(source.projects()))
         self._moved: set[str] = set()
         self._ids = sorted(self._heads)
         self._facts = FactBoard(MerkleMap({f"{f.kind}/{f.subject}": f for f in source.facts()}))
-        self._registry = self._registry_of(self._must_have(CLUSTER))
+        self._registry = self._build_registry(self._require_project(CLUSTER))
 
     @property
-    def registry(self) -> Registry:
-        """Facts, identities, flags and settings as of ``position``."""
+    def registry(self) -> SharedRegistry:
+        """Return the facts, identities, flags and settings as of ``position``."""
         return self._registry
 
     @property
     def chart(self) -> Chart:
-        """The chart in force."""
+        """Return the chart that is currently active."""
         return self.chart_of(self._registry)
 
-    def chart_of(self, registry: Registry) -> Chart:
-        """The chart in force in a state; this build's own if it lacks that one."""
-        return self.build.find(registry.cluster.chart.chart_hash) or self.build
+    def chart_of(self, registry: SharedRegistry) -> Chart:
+        """Return the chart that is active in the given registry, or this build's own chart if the build lacks that
+        one.
+        """
+        return self.build.find_by_hash(registry.cluster.chart.chart_hash) or self.build
 
     @property
     def lacking(self) -> str | None:
-        """The hash of the chart in force if this build lacks it: then no entry can be applied. None if it has it."""
+        """Return the hash of the active chart if this build lacks it, and otherwise None.
+
+        Without that chart, no entry can be applied.
+        """
         in_force = self._registry.cluster.chart.chart_hash
-        return in_force if self.build.find(in_force) is None else None
+        return in_force if self.build.find_by_hash(in_force) is None else None
 
     @property
     def cluster_hash(self) -> str:
-        """``sha256-…`` over every project, its WAL head and ledger, and the facts: what replicas compare."""
-        self._fold_moved()
+        """Return the hash that replicas compare. It covers every project with its WAL head and ledger, and the
+        facts.
+        """
+        self._update_changed_heads()
         return digest("cluster", {"projects": self._heads.root, "facts": self._facts.entries.root})
 
     def project(self, project_id: str) -> Project | None:
-        """A project's committed state, or None if it does not exist."""
+        """Return a project's committed state, or None if the project does not exist."""
         held = self._projects.get(project_id)
         if held is None:
             held = self._source.project(project_id)
@@ -417,11 +445,14 @@ class Machine:
         return held
 
     def project_ids(self) -> list[str]:
-        """Ids of every project, sorted, ``@cluster`` included."""
+        """Return the sorted ids of all projects, including ``@cluster``."""
         return list(self._ids)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
-        """The ledger entry of a key, or None. As of ``position``, provided the caller commits each Applied in turn."""
+        """Return the ledger entry of an idempotency key, or None.
+
+        It is as of ``position``, provided that the caller commits each Applied in turn.
+        """
         return self._source.ledger(project_id, idem_key)
 
     def apply(self, index: int, term: int, data: bytes | None) -> Applied:
@@ -433,51 +464,51 @@ class Machine:
         if data is None:
             self.position = Position(index, term, self.position.stamp_us)
             return Applied(self.position)
-        speculation = self.pending.take(index, term, data)
+        speculation = self.pending.pop_matching_result(index, term, data)
         if speculation is None:
-            layer = Layer(self, self.chart)
-            applied = self._reduce(layer, index, term, data)
+            layer = StateOverlay(self, self.chart)
+            applied = self._reduce_entry(layer, index, term, data)
         else:
             layer, applied = speculation.layer, speculation.applied
-        self._absorb(layer)
+        self._commit_overlay(layer)
         self.position = applied.position
-        self.pending.settle()
+        self.pending.rebase_after_commit()
         return applied
 
-    def _reduce(self, layer: Layer, index: int, term: int, data: bytes) -> Applied:
+    def _reduce_entry(self, layer: StateOverlay, index: int, term: int, data: bytes) -> Applied:
         try:
-            entry = log_entry.decode(data)
-        except Corrupt as error:
-            return Applied(Position(index, term, self.position.stamp_us), (_refused(Code.INTERNAL, str(error)),))
-        refusal = self._refusal_of(entry, term)
+            entry = log_entry.decode_entry(data)
+        except CorruptDataError as error:
+            return Applied(Position(index, term, self.position.stamp_us), (_build_refusal(Code.INTERNAL, str(error)),))
+        refusal = self._check_entry_header(entry, term)
         position = Position(index, term, max(entry.stamp_us, self.position.stamp_us))
         if refusal is not None:
-            return Applied(position, (refusal,) * sum(map(answer_count, entry.items)))
+            return Applied(position, (refusal,) * sum(map(count_item_outcomes, entry.items)))
         if self.lacking is not None:
             raise ChartError(f"chart {self.lacking} judges entry {index}, and this build lacks it")
         place = Place(index, term, entry.stamp_us)
-        outcomes = [outcome for item in entry.items for outcome in layer.judge(place, item)]
-        return layer.applied(position, outcomes)
+        outcomes = [outcome for item in entry.items for outcome in layer.evaluate_item(place, item)]
+        return layer.build_applied(position, outcomes)
 
-    def _refusal_of(self, entry: LogEntry, term: int) -> Refused | None:
+    def _check_entry_header(self, entry: LogEntry, term: int) -> Refused | None:
         if entry.term != term:
-            return _refused(
+            return _build_refusal(
                 Code.INTERNAL, f"the log entry names term {entry.term}, but Raft committed it in term {term}"
             )
         if entry.stamp_us <= self.position.stamp_us:
-            return _refused(
+            return _build_refusal(
                 Code.INTERNAL,
                 f"the log entry's stamp {entry.stamp_us} is not later than {self.position.stamp_us}, the one before it",
             )
         in_force = self.registry.cluster.chart.chart_hash
         if entry.chart_hash != in_force:
-            return _refused(
+            return _build_refusal(
                 Code.CHART_MISMATCH,
                 f"the entry was written under chart {entry.chart_hash}, but {in_force} is now in force",
             )
         return None
 
-    def _absorb(self, layer: Layer) -> None:
+    def _commit_overlay(self, layer: StateOverlay) -> None:
         for project_id in layer.projects:
             if project_id not in self._projects and project_id not in self._heads:
                 insort(self._ids, project_id)
@@ -485,29 +516,31 @@ class Machine:
         self._moved.update(layer.projects)
         self._facts = layer.registry.facts
         self._registry = layer.registry
-        if len(self._moved) >= FOLD_AT:
-            self._fold_moved()
+        if len(self._moved) >= UNHASHED_PROJECTS_MAX:
+            self._update_changed_heads()
 
-    def _fold_moved(self) -> None:
+    def _update_changed_heads(self) -> None:
         moved, self._moved = self._moved, set()
-        self._heads = self._heads.update((pid, self._summary(pid)) for pid in sorted(moved))
+        self._heads = self._heads.update((pid, self._get_head_hashes(pid)) for pid in sorted(moved))
 
-    def _summary(self, project_id: str) -> HeadSummary:
-        project = self._must_have(project_id)
-        return HeadSummary(project.state_hash, project.wal_head, project.ledger_digest)
+    def _get_head_hashes(self, project_id: str) -> ProjectHeadHashes:
+        project = self._require_project(project_id)
+        return ProjectHeadHashes(project.state_hash, project.wal_head, project.ledger_digest)
 
-    def _must_have(self, project_id: str) -> Project:
+    def _require_project(self, project_id: str) -> Project:
         project = self.project(project_id)
         if project is None:
-            raise Corrupt(f"the store has no project {project_id}")
+            raise CorruptDataError(f"the store has no project {project_id}")
         return project
 
-    def _registry_of(self, cluster: Project) -> Registry:
-        return Registry(self.cluster_id, self._facts, state.as_cluster(cluster.regions))
+    def _build_registry(self, cluster: Project) -> SharedRegistry:
+        return SharedRegistry(self.cluster_id, self._facts, state.as_cluster_regions(cluster.regions))
 
 
 class MemorySource:
-    """A store in memory: a Source that keeps every Applied it receives, also the records that are removed.
+    """Implements ``StateSource`` in memory.
+
+    It keeps every Applied that it receives, including records that are later removed.
 
     Tests, and programs that embed the reducer, can run a Machine with it.
     """
@@ -515,16 +548,16 @@ class MemorySource:
     def __init__(self, projects: Iterable[Project], position: Position) -> None:
         self._rows: dict[str, dict[tuple[str, ...], bytes]] = {}
         self._ledger: dict[tuple[str, str], LedgerEntry] = {}
-        self._facts: dict[str, Known] = {}
+        self._facts: dict[str, StoredFact] = {}
         self._position = position
         self.records: dict[str, list[bytes]] = {}
         self.decisions: dict[str, bytes] = {}
         for project in projects:
-            self._put(state.rows_changed(None, project))
+            self._write_rows(state.iter_changed_rows(None, project))
 
     def commit(self, applied: Applied) -> None:
-        """Keep what an entry changed."""
-        self._put(applied.rows)
+        """Store the changes of one applied entry."""
+        self._write_rows(applied.rows)
         self._ledger.update({(pid, key): entry for pid, key, entry in applied.ledger})
         for known in applied.forgotten:
             self._facts.pop(f"{known.kind}/{known.subject}", None)
@@ -535,7 +568,7 @@ class MemorySource:
         self._position = applied.position
 
     def copy(self) -> MemorySource:
-        """An independent copy."""
+        """Return an independent copy of this store."""
         twin = MemorySource((), self._position)
         twin._rows = {project_id: dict(rows) for project_id, rows in self._rows.items()}
         twin._ledger, twin._facts = dict(self._ledger), dict(self._facts)
@@ -546,23 +579,23 @@ class MemorySource:
     def position(self) -> Position:
         return self._position
 
-    def projects(self) -> Iterator[tuple[str, HeadSummary]]:
+    def projects(self) -> Iterator[tuple[str, ProjectHeadHashes]]:
         for project_id in sorted(self._rows):
             project = self.project(project_id)
             if project is not None:
-                yield project_id, HeadSummary(project.state_hash, project.wal_head, project.ledger_digest)
+                yield project_id, ProjectHeadHashes(project.state_hash, project.wal_head, project.ledger_digest)
 
     def project(self, project_id: str) -> Project | None:
         rows = self._rows.get(project_id)
-        return state.project_from_rows(project_id, rows.items()) if rows else None
+        return state.load_project_from_rows(project_id, rows.items()) if rows else None
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
         return self._ledger.get((project_id, idem_key))
 
-    def facts(self) -> Iterator[Known]:
+    def facts(self) -> Iterator[StoredFact]:
         yield from self._facts.values()
 
-    def _put(self, rows: Iterable[Row]) -> None:
+    def _write_rows(self, rows: Iterable[Row]) -> None:
         for path, data in rows:
             held = self._rows.setdefault(path[0], {})
             if data is None:
@@ -571,19 +604,21 @@ class MemorySource:
                 held[path] = data
 
 
-def _submissions(steps: Iterable[Step]) -> Iterator[tuple[int, SubmissionRecord]]:
+def _derive_submissions(steps: Iterable[AppliedTransition]) -> Iterator[tuple[int, SubmissionRecord]]:
     for step in steps:
-        submitted = submission.derive(step.record, step.decision.dr_id, step.project)
+        submitted = submission.derive_submission_record(step.record, step.decision.dr_id, step.project)
         if submitted is not None:
             yield step.record.seq, submitted
 
 
-def _refused(code: Code, reason: str) -> Refused:
+def _build_refusal(code: Code, reason: str) -> Refused:
     return Refused(code, (reason,))
 
 
-def _internal(sent: Normal, error: Exception) -> Refused:
-    """The refusal after a bug or a broken law. Its text is the same on every node, because replicas compare
-    outcomes."""
+def _build_internal_refusal(sent: NormalizedProposal, error: Exception) -> Refused:
+    """Build the refusal for a bug or a broken invariant.
+
+    Its text is the same on every node, because replicas compare outcomes.
+    """
     what = str(error) if isinstance(error, InvariantBroken) else type(error).__name__
     return Refused(Code.INTERNAL, (what,), sent.project, sent.transition, sent.idem_key)

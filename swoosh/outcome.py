@@ -1,7 +1,7 @@
-"""The outcome of a proposal: accepted, or refused with one code from a fixed list.
+"""Defines the outcome of a proposal, which is either accepted, or refused with one code from a fixed list.
 
-An outcome is a value. It contains everything an answer needs (Brief §5, §6: the reason and the failing guard), so the
-HTTP layer and the SDK never compute a verdict again. HTTP statuses are defined elsewhere.
+An outcome is a value. It contains everything that a response needs (Brief §5, §6: the reason and the failing guard), so
+the HTTP layer and the SDK never compute a verdict again. HTTP statuses are defined elsewhere.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import msgspec
 
 
 class Code(StrEnum):
-    """Every reason to refuse, grouped by the part that decides."""
+    """Lists every reason to refuse a request, grouped by the component that decides."""
 
     # Decided by the reducer, from replicated state.
     IDEM_KEY_REUSED = "IDEM_KEY_REUSED"
@@ -70,102 +70,127 @@ class Code(StrEnum):
     OUTCOME_UNKNOWN = "OUTCOME_UNKNOWN"
 
 
-CONDITIONS = frozenset(
+CLUSTER_CONDITION_CODES = frozenset(
     {
         *(Code.NO_LEADER, Code.NO_QUORUM, Code.COLD, Code.OVERLOADED, Code.CLOCK, Code.DISK_SLOW, Code.DISK_LOW),
         *(Code.HALTED, Code.STALE_READ, Code.OUTCOME_UNKNOWN),
     }
 )
-"""Codes that are about the condition of the cluster, not about the request."""
+"""These codes are about the condition of the cluster, and not about the request."""
 
 
-SETTLING = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE, Code.IDEM_KEY_REUSED})
-"""Refusals that also rule out every earlier attempt under the key: HEAD or the last HLC has moved past all of them, or
-the key names another operation. Any other refusal depends on facts and time, so a delayed earlier attempt may still be
-accepted."""
+CONCLUSIVE_REFUSAL_CODES = frozenset({Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE, Code.IDEM_KEY_REUSED})
+"""These refusals also rule out every earlier attempt with the same key: HEAD or the last HLC has moved past all of
+them, or the key belongs to another operation. Any other refusal depends on facts and time, so a delayed earlier
+attempt may still be accepted.
+"""
 
 
-class Advice(msgspec.Struct, frozen=True):
-    """What to do about a code. ``retryable`` means that the same operation may succeed later."""
+class RefusalAdvice(msgspec.Struct, frozen=True):
+    """Tells a caller what to do about a refusal code. ``retryable`` means that the same operation may succeed later."""
 
     retryable: bool
     do: str
 
 
-ADVICE: dict[Code, Advice] = {
-    Code.IDEM_KEY_REUSED: Advice(False, "Use a new idem_key: this one belongs to another operation."),
-    Code.UNKNOWN_PROJECT: Advice(
+ADVICE: dict[Code, RefusalAdvice] = {
+    Code.IDEM_KEY_REUSED: RefusalAdvice(False, "Use a new idem_key: this one belongs to another operation."),
+    Code.UNKNOWN_PROJECT: RefusalAdvice(
         False, "Choose one that GET /projects lists, or create it with PROJECT_CREATED and current_state_hash genesis."
     ),
-    Code.UNKNOWN_TRANSITION: Advice(False, "Check the spelling: `swoosh transitions` lists the transitions."),
-    Code.INPUTS_INVALID: Advice(False, "Correct the inputs: `swoosh transitions NAME` lists those of a transition."),
-    Code.STALE_STATE: Advice(True, "Read GET /state, decide again and send the proposal with the new state_hash."),
-    Code.HLC_REGRESSION: Advice(True, "Set your HLC later than this answer's hlc_last and send the proposal again."),
-    Code.HLC_TIE: Advice(True, "Raise your HLC's counter above this answer's hlc_last and send the proposal again."),
-    Code.HLC_SKEW: Advice(True, "Set your clock right, or take the time from this answer's Date, and send it again."),
-    Code.TERMINATED: Advice(False, "Create a new project: this one has ended."),
-    Code.QUARANTINED: Advice(
+    Code.UNKNOWN_TRANSITION: RefusalAdvice(False, "Check the spelling: `swoosh transitions` lists the transitions."),
+    Code.INPUTS_INVALID: RefusalAdvice(
+        False, "Correct the inputs: `swoosh transitions NAME` lists those of a transition."
+    ),
+    Code.STALE_STATE: RefusalAdvice(
+        True, "Read GET /state, decide again and send the proposal with the new state_hash."
+    ),
+    Code.HLC_REGRESSION: RefusalAdvice(
+        True, "Set your HLC later than this answer's hlc_last and send the proposal again."
+    ),
+    Code.HLC_TIE: RefusalAdvice(
+        True, "Raise your HLC's counter above this answer's hlc_last and send the proposal again."
+    ),
+    Code.HLC_SKEW: RefusalAdvice(
+        True, "Set your clock right, or take the time from this answer's Date, and send it again."
+    ),
+    Code.TERMINATED: RefusalAdvice(False, "Create a new project: this one has ended."),
+    Code.QUARANTINED: RefusalAdvice(
         False,
         "If the findings are in your request, send it without them. Ask a policy signer to release a project on hold.",
     ),
-    Code.PAUSED: Advice(
+    Code.PAUSED: RefusalAdvice(
         True, "Resume it with CONTROL_RESUMED. If its license has ended, GET /health says why (outbound, providers)."
     ),
-    Code.RECOVERING: Advice(
+    Code.RECOVERING: RefusalAdvice(
         True, "Let the council's members report that they are present, with `Client.announce`, until a majority has."
     ),
-    Code.NOT_LICENSED: Advice(
+    Code.NOT_LICENSED: RefusalAdvice(
         True, "Wait for the license. The leader's GET /health says in providers what is missing."
     ),
-    Code.WRONG_PHASE: Advice(False, "Propose a transition that GET /next-steps lists for the present phases."),
-    Code.GUARD_REJECTED: Advice(True, "Fix the listed problems and try again."),
-    Code.INTERNAL: Advice(False, "Nothing was applied. Report this fault with the idem_key and the node's log."),
-    Code.CHART_MISMATCH: Advice(True, "Send the proposal again: the statechart changed while it was on its way."),
-    Code.FACT_REFUSED: Advice(False, "Send a newer fact, signed by an identity with the role provider:<kind>."),
-    Code.MALFORMED: Advice(False, "Correct the field that the reason names."),
-    Code.INPUTS_HASH_MISMATCH: Advice(
+    Code.WRONG_PHASE: RefusalAdvice(False, "Propose a transition that GET /next-steps lists for the present phases."),
+    Code.GUARD_REJECTED: RefusalAdvice(True, "Fix the listed problems and try again."),
+    Code.INTERNAL: RefusalAdvice(False, "Nothing was applied. Report this fault with the idem_key and the node's log."),
+    Code.CHART_MISMATCH: RefusalAdvice(
+        True, "Send the proposal again: the statechart changed while it was on its way."
+    ),
+    Code.FACT_REFUSED: RefusalAdvice(False, "Send a newer fact, signed by an identity with the role provider:<kind>."),
+    Code.MALFORMED: RefusalAdvice(False, "Correct the field that the reason names."),
+    Code.INPUTS_HASH_MISMATCH: RefusalAdvice(
         False, "Set inputs_hash to the SHA-256 of `swoosh/inputs/v1`, a line feed and the canonical JSON of inputs."
     ),
-    Code.IDEM_KEY_RESERVED: Advice(False, "Choose an idem_key that does not begin with steward:, breach: or legacy:."),
-    Code.HEADER_MISMATCH: Advice(False, "Give the header the same value as the body, or leave it out."),
-    Code.UNKNOWN_PROJECTION: Advice(False, "Choose regions from the list in the reasons."),
-    Code.UNSIGNED: Advice(False, "Sign the proposal with a registered Ed25519 key."),
-    Code.UNKNOWN_SIGNER: Advice(False, "Ask an admin to register the public key with `swoosh identity add`."),
-    Code.BAD_SIGNATURE: Advice(
+    Code.IDEM_KEY_RESERVED: RefusalAdvice(
+        False, "Choose an idem_key that does not begin with steward:, breach: or legacy:."
+    ),
+    Code.HEADER_MISMATCH: RefusalAdvice(False, "Give the header the same value as the body, or leave it out."),
+    Code.UNKNOWN_PROJECTION: RefusalAdvice(False, "Choose regions from the list in the reasons."),
+    Code.UNSIGNED: RefusalAdvice(False, "Sign the proposal with a registered Ed25519 key."),
+    Code.UNKNOWN_SIGNER: RefusalAdvice(False, "Ask an admin to register the public key with `swoosh identity add`."),
+    Code.BAD_SIGNATURE: RefusalAdvice(
         False, "Sign the canonical bytes of exactly the object you send, with the cluster_id from GET /health."
     ),
-    Code.NOT_AUTHORISED: Advice(False, "Use an identity that has one of the roles in the reasons."),
-    Code.TOO_LARGE: Advice(False, "Keep to the limit that the reason states."),
-    Code.TOO_SLOW: Advice(True, "Send the whole request within the time limit."),
-    Code.UNSUPPORTED_MEDIA: Advice(False, "Send uncompressed JSON in UTF-8, with Content-Type: application/json."),
-    Code.RATE_LIMITED: Advice(True, "Wait for as long as Retry-After says, then try again."),
-    Code.NOT_FOUND: Advice(False, "Check the spelling of what the reason names. GET /openapi.json lists the routes."),
-    Code.NOT_KEPT: Advice(False, "Choose a later index or record, or ask another node."),
-    Code.NOT_IMPLEMENTED: Advice(False, "Use what the reason names instead."),
-    Code.TOO_MANY_PROJECTS: Advice(
+    Code.NOT_AUTHORISED: RefusalAdvice(False, "Use an identity that has one of the roles in the reasons."),
+    Code.TOO_LARGE: RefusalAdvice(False, "Keep to the limit that the reason states."),
+    Code.TOO_SLOW: RefusalAdvice(True, "Send the whole request within the time limit."),
+    Code.UNSUPPORTED_MEDIA: RefusalAdvice(
+        False, "Send uncompressed JSON in UTF-8, with Content-Type: application/json."
+    ),
+    Code.RATE_LIMITED: RefusalAdvice(True, "Wait for as long as Retry-After says, then try again."),
+    Code.NOT_FOUND: RefusalAdvice(
+        False, "Check the spelling of what the reason names. GET /openapi.json lists the routes."
+    ),
+    Code.NOT_KEPT: RefusalAdvice(False, "Choose a later index or record, or ask another node."),
+    Code.NOT_IMPLEMENTED: RefusalAdvice(False, "Use what the reason names instead."),
+    Code.TOO_MANY_PROJECTS: RefusalAdvice(
         False, "Use a project you have, create this one as another identity, or have projects_per_signer raised."
     ),
-    Code.NO_LEADER: Advice(True, "Wait for as long as Retry-After says, then try again: a leader is being elected."),
-    Code.NO_QUORUM: Advice(True, "Try again once most nodes can reach each other."),
-    Code.COLD: Advice(
+    Code.NO_LEADER: RefusalAdvice(
+        True, "Wait for as long as Retry-After says, then try again: a leader is being elected."
+    ),
+    Code.NO_QUORUM: RefusalAdvice(True, "Try again once most nodes can reach each other."),
+    Code.COLD: RefusalAdvice(
         True, "Ask another node, or try again after Retry-After: this one is catching up, or is no member."
     ),
-    Code.OVERLOADED: Advice(True, "Wait for as long as Retry-After says, then send fewer requests at a time."),
-    Code.CLOCK: Advice(True, "Set the clocks of the nodes right. If they are, an admin runs `swoosh clock accept`."),
-    Code.HALTED: Advice(True, "Call an operator: the nodes computed different states, and no majority agrees."),
-    Code.DISK_SLOW: Advice(True, "Wait for as long as Retry-After says, then try again: the leader's disk is slow."),
-    Code.DISK_LOW: Advice(
+    Code.OVERLOADED: RefusalAdvice(True, "Wait for as long as Retry-After says, then send fewer requests at a time."),
+    Code.CLOCK: RefusalAdvice(
+        True, "Set the clocks of the nodes right. If they are, an admin runs `swoosh clock accept`."
+    ),
+    Code.HALTED: RefusalAdvice(True, "Call an operator: the nodes computed different states, and no majority agrees."),
+    Code.DISK_SLOW: RefusalAdvice(
+        True, "Wait for as long as Retry-After says, then try again: the leader's disk is slow."
+    ),
+    Code.DISK_LOW: RefusalAdvice(
         True, "Wait for as long as Retry-After says, then try again. An operator must free disk space on the nodes."
     ),
-    Code.STALE_READ: Advice(
+    Code.STALE_READ: RefusalAdvice(
         True, "Ask another node, use consistency=linearizable, or allow older data with max_staleness (in seconds)."
     ),
-    Code.OUTCOME_UNKNOWN: Advice(
+    Code.OUTCOME_UNKNOWN: RefusalAdvice(
         True, "Send the same request again with the same idem_key: it is applied at most once."
     ),
 }
 
-HOLDS = {
+CLOSED_GATE_REASONS = {
     ("lifecycle", "TERMINATED"): "the project has ended",
     ("policy", "QUARANTINED"): "the project is quarantined: policy found something it forbids",
     ("pause", "PAUSED"): "the project is on hold: an operator paused it",
@@ -173,11 +198,11 @@ HOLDS = {
     ("recovery", "RECOVERY"): "execution is on hold: no majority of the council is present",
     ("lifecycle", "BOOT"): "the project has no license yet",
 }
-"""Why a gate of the chart is closed, by the region and phase that close it."""
+"""Maps the region and phase that close a gate of the chart to an explanation for people."""
 
 
 class GuardOutcome(msgspec.Struct, frozen=True):
-    """One guard's verdict (Brief §6: ``{ok, reasons[]}``) and the digests of the facts it used."""
+    """Holds one guard's verdict (Brief §6: ``{ok, reasons[]}``) and the digests of the facts that it used."""
 
     name: str
     ok: bool
@@ -185,8 +210,11 @@ class GuardOutcome(msgspec.Struct, frozen=True):
     facts: tuple[str, ...] = ()
 
 
-class Change(msgspec.Struct, frozen=True):
-    """One field that a transition changes, by its served name; None stands for a missing value."""
+class FieldChange(msgspec.Struct, frozen=True):
+    """Describes the change that a transition makes to one field, under its served name.
+
+    None stands for a missing value.
+    """
 
     path: str
     before: Any
@@ -213,18 +241,21 @@ class Accepted(msgspec.Struct, frozen=True, tag=True):
     guard_outcomes: tuple[GuardOutcome, ...] = ()
     quarantined: bool = False
     duplicate: bool = False
-    changes: tuple[Change, ...] | None = None
+    changes: tuple[FieldChange, ...] | None = None
 
 
 class Refused(msgspec.Struct, frozen=True, tag=True):
-    """Nothing changed. ``head`` and ``hlc_last`` are what the verdict was judged on; empty where no state was read.
+    """Reports that the proposal was refused and nothing changed.
 
-    ``part_hash`` comes with STALE_STATE. A new proposal may name it in place of ``head``, and then holds until the part
-    of the project that it concerns changes. Empty if the chart in force does not allow that.
+    ``head`` and ``hlc_last`` identify the state on which it was evaluated, and are empty if no state was read.
 
-    ``findings`` are what policy found in the request: rule, severity, location and hash of the value.
+    ``part_hash`` comes with STALE_STATE. A new proposal may name it instead of ``head``, and then stays valid until the
+    part of the project that it affects changes. It is empty if the active chart does not allow that.
 
-    ``opens_in_ms`` says when the transition's window opens, if that is closed. The node that answers adds it.
+    ``findings`` are the policy's findings in the request, each with its rule, severity, location and the hash of the
+    value.
+
+    ``opens_in_ms`` says when the transition's window opens, if it is closed. The responding node adds it.
     """
 
     code: Code
@@ -258,7 +289,7 @@ ItemOutcome = Accepted | Refused | FactAccepted
 
 # --- what a node answers when the cluster could not decide -----------------------------------------------------------
 
-RETRY_AFTER_S = 1
+RETRY_AFTER_SECONDS = 1
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag=True):
@@ -267,31 +298,32 @@ class Unavailable(msgspec.Struct, frozen=True, tag=True):
     code: Code
     admitted: bool
     reason: str
-    retry_after_s: int = RETRY_AFTER_S
+    retry_after_s: int = RETRY_AFTER_SECONDS
 
 
 Answer = Accepted | Refused | FactAccepted | Unavailable
 
 
-def not_admitted(code: Code, reason: str) -> Unavailable:
-    """The proposal was not applied and never will be."""
+def build_not_admitted(code: Code, reason: str) -> Unavailable:
+    """Build the response for a proposal that was not applied and never will be."""
     return Unavailable(code, False, reason)
 
 
-def unknown(reason: str) -> Unavailable:
-    """The proposal may have been applied, or may be applied later."""
+def build_unknown_outcome(reason: str) -> Unavailable:
+    """Build the response for a proposal that may have been applied, or may be applied later."""
     return Unavailable(Code.OUTCOME_UNKNOWN, True, reason)
 
 
-def of_repeat(answers: Sequence[Answer]) -> list[Answer]:
-    """The answers to a request that was sent before, while the result of the earlier attempt is unknown. An attempt
-    that may still be applied makes a refusal unknown.
+def adjust_answers_for_retry(answers: Sequence[Answer]) -> list[Answer]:
+    """Adjust the responses to a repeated request whose earlier attempt has an unknown outcome.
+
+    Refusals become unknown outcomes if that attempt may still be applied.
     """
     open_ones = [each for each in answers if isinstance(each, Refused | Unavailable)]
-    if all(each.code in SETTLING for each in open_ones):
+    if all(each.code in CONCLUSIVE_REFUSAL_CODES for each in open_ones):
         return list(answers)
-    return [_unsettled(each) if isinstance(each, Refused | Unavailable) else each for each in answers]
+    return [_convert_to_unknown_outcome(each) if isinstance(each, Refused | Unavailable) else each for each in answers]
 
 
-def _unsettled(answer: Refused | Unavailable) -> Unavailable:
-    return unknown(f"an earlier attempt may still be applied; the last one ended with {answer.code}")
+def _convert_to_unknown_outcome(answer: Refused | Unavailable) -> Unavailable:
+    return build_unknown_outcome(f"an earlier attempt may still be applied; the last one ended with {answer.code}")

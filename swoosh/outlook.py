@@ -1,7 +1,7 @@
-"""What may happen next in a project, and what each step still lacks.
+"""Lists the transitions that may happen next in a project, and what each still lacks.
 
-Nobody has proposed these steps yet, so their signer and inputs are unknown. Guards that need neither are judged as the
-reducer would judge them now; for the others, the outlook says what they wait for.
+Nobody has proposed these transitions yet, so their signer and inputs are unknown. Guards that need neither are
+evaluated as the reducer would evaluate them now. For the other guards, the result says what they depend on.
 """
 
 from __future__ import annotations
@@ -10,14 +10,17 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from swoosh import state, windows
-from swoosh.catalog import INPUTS, Context, Registry, judge
+from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
-from swoosh.reducer import closing_phase, wrong_phase
+from swoosh.reducer import explain_closed_gate, explain_wrong_phase
 from swoosh.state import Project
 
 
-class Guard(NamedTuple):
-    """One guard. ``ok`` is None if it depends on the proposal; the reasons then say on what."""
+class GuardPreview(NamedTuple):
+    """Holds the predicted result of one guard.
+
+    ``ok`` is None if it depends on the proposal, and the reasons then say on which part.
+    """
 
     name: str
     ok: bool | None
@@ -25,89 +28,96 @@ class Guard(NamedTuple):
 
 
 class NextStep(NamedTuple):
-    """A transition that leaves the current phase of its region. ``held`` says which hold or phase prevents it."""
+    """Describes a transition that can start from the current phase of its region.
+
+    ``held`` lists the holds or phases that prevent it.
+    """
 
     transition: Transition
     inputs: tuple[str, ...]
     held: tuple[str, ...]
-    guards: tuple[Guard, ...]
+    guards: tuple[GuardPreview, ...]
 
     @property
-    def is_open(self) -> bool:
-        """Whether nothing in the project's state is in its way."""
+    def is_unblocked(self) -> bool:
+        """Return whether nothing in the project's state prevents the transition."""
         return not self.held and all(guard.ok is not False for guard in self.guards)
 
 
-class _Undecided(Exception):
+class _DependsOnProposal(Exception):
     """A guard asked for something that only a proposal has."""
 
 
-class _Inputs:
-    """The inputs of a proposal that nobody has made."""
+class _PlaceholderInputs:
+    """Replaces the inputs of a proposal that does not exist yet. Reading any of them raises ``_DependsOnProposal``."""
 
     def __getattr__(self, name: str) -> Any:
-        raise _Undecided(f"depends on the input {name}")
+        raise _DependsOnProposal(f"depends on the input {name}")
 
 
-class _Unproposed(Context):
-    """The context of a step that nobody has proposed."""
+class _PreviewContext(Context):
+    """Provides the context for a transition that nobody has proposed yet."""
 
     @property
     def signer(self) -> str:
-        raise _Undecided("depends on who signs")
+        raise _DependsOnProposal("depends on who signs")
 
     principal = signer
 
     @property
     def evidence(self) -> tuple[str, ...]:
-        raise _Undecided("depends on the evidence")
+        raise _DependsOnProposal("depends on the evidence")
 
 
-def next_steps(chart: Chart, project: Project, registry: Registry, now_us: int) -> Iterator[NextStep]:
-    """The transitions that leave the current phases, in the order of the chart, judged at ``now_us``."""
-    for transition in chart.of(project.id).transitions.values():
+def iter_next_steps(chart: Chart, project: Project, registry: SharedRegistry, now_us: int) -> Iterator[NextStep]:
+    """Yield the transitions that can start from the current phases, in the order of the chart, with their guards
+    evaluated at ``compute_entry_time_us``.
+    """
+    for transition in chart.get_statechart(project.id).transitions.values():
         if getattr(project.regions, transition.region).phase in transition.sources:
-            context = _context(chart, project, registry, transition, now_us)
+            context = _build_preview_context(chart, project, registry, transition, now_us)
             yield NextStep(
                 transition=transition,
                 inputs=INPUTS[transition.inputs].__struct_encode_fields__,
                 held=tuple(holds(transition, project)),
-                guards=tuple(_judged(name, context) for name in transition.judged_by if name != "authorised"),
+                guards=tuple(_preview_guard(name, context) for name in transition.judged_by if name != "authorised"),
             )
 
 
 def holds(transition: Transition, project: Project) -> Iterator[str]:
-    """The holds and phases that prevent a transition now, in words."""
+    """Yield a description of each hold or phase that prevents the transition now."""
     for gate in transition.gates:
-        closing = closing_phase(gate.closed_while, project)
+        closing = explain_closed_gate(gate.closed_while, project)
         if closing:
             yield closing
-    misplaced = wrong_phase(transition, project)
+    misplaced = explain_wrong_phase(transition, project)
     if misplaced:
         yield misplaced
 
 
-def _judged(name: str, context: Context) -> Guard:
+def _preview_guard(name: str, context: Context) -> GuardPreview:
     try:
-        outcome = judge(name, context)
-    except _Undecided as undecided:
-        return Guard(name, None, (str(undecided),))
-    return Guard(name, outcome.ok, outcome.reasons)
+        outcome = run_guard(name, context)
+    except _DependsOnProposal as undecided:
+        return GuardPreview(name, None, (str(undecided),))
+    return GuardPreview(name, outcome.ok, outcome.reasons)
 
 
-def _context(chart: Chart, project: Project, registry: Registry, transition: Transition, now_us: int) -> Context:
-    return _Unproposed(
+def _build_preview_context(
+    chart: Chart, project: Project, registry: SharedRegistry, transition: Transition, now_us: int
+) -> Context:
+    return _PreviewContext(
         project=project.id,
         regions=state.as_project(project.regions),
         registry=registry,
         transition=transition,
         chart_hash=chart.hash,
         chart_version=int(chart.version),
-        inputs=_Inputs(),
+        inputs=_PlaceholderInputs(),
         signer="",
         principal="",
         hlc=project.regions.hlc_last.hlc,
-        window_id=_window(transition, project, registry, now_us // 1000),
+        window_id=_get_required_window_id(transition, project, registry, now_us // 1000),
         evidence=(),
         log_index=0,
         stamp_us=now_us,
@@ -117,9 +127,9 @@ def _context(chart: Chart, project: Project, registry: Registry, transition: Tra
     )
 
 
-def _window(transition: Transition, project: Project, registry: Registry, now_ms: int) -> str:
-    """The window that a proposal must name now. Where callers choose, any new name will do."""
+def _get_required_window_id(transition: Transition, project: Project, registry: SharedRegistry, now_ms: int) -> str:
+    """Return the window that a proposal must name now. If callers choose their windows, any new name will do."""
     if transition.window == "reverb":
         return state.as_project(project.regions).execution.active_window_id
-    current = windows.current(registry, now_ms)
+    current = windows.find_current_window(registry, now_ms)
     return "a new window" if current is None else current.id

@@ -18,76 +18,85 @@ import operator
 from collections.abc import Callable
 from typing import NamedTuple
 
-from swoosh.hashing import PREFIX, is_hex
+from swoosh.hashing import HASH_PREFIX, is_hex
 
-Numbers = tuple[int, ...]
+VersionNumbers = tuple[int, ...]
 
-_COMPARISONS: dict[str, Callable[[Numbers, Numbers], bool]] = {
+_COMPARISON_OPERATORS: dict[str, Callable[[VersionNumbers, VersionNumbers], bool]] = {
     ">=": operator.ge,
     "<=": operator.le,
     ">": operator.gt,
     "<": operator.lt,
 }
-_RANGES_BEGIN_WITH = ("<", ">", "=", "!", "~", "^")
-_DIGITS_MAX = 18
+_RANGE_PREFIXES = ("<", ">", "=", "!", "~", "^")
+_VERSION_NUMBER_DIGITS_MAX = 18
 
 
-class Bound(NamedTuple):
-    """One comparison of a range."""
+class VersionBound(NamedTuple):
+    """Holds one comparison of a version range, such as ``>=1.4``."""
 
     comparison: str
-    numbers: Numbers
+    numbers: VersionNumbers
 
 
-class Pin(NamedTuple):
-    """A pin that was read: the version part as written, its bounds where it is a range, the hash; each may be empty."""
+class ToolPin(NamedTuple):
+    """Holds a parsed pin: the version as written, its bounds if it is a range, and the hash of the tools.
+
+    Each may be empty.
+    """
 
     version: str
-    bounds: tuple[Bound, ...]
+    bounds: tuple[VersionBound, ...]
     tools_hash: str
 
     def objection(self, version: str, tools_hash: str) -> str | None:
-        """Why a server with this answer does not match, to be put after its name in a sentence; None if it matches."""
-        if self.version and not self._covers(version):
+        """Return why a server with this version and these tools does not match the pin, or None if it matches.
+
+        The text is meant to follow the server's name in a sentence.
+        """
+        if self.version and not self._matches_version(version):
             return f"has version {version[:80] or '(none)'}, but {self.version[:80]} is pinned"
         if self.tools_hash and self.tools_hash != tools_hash:
             return f"lists tools that hash to {tools_hash[:80] or '(none)'}, but {self.tools_hash} is pinned"
         return None
 
-    def _covers(self, version: str) -> bool:
+    def _matches_version(self, version: str) -> bool:
         if not self.bounds:
             return version == self.version
-        numbers = _numbers(version)
-        return numbers is not None and all(_COMPARISONS[b.comparison](numbers, b.numbers) for b in self.bounds)
+        numbers = _parse_version_numbers(version)
+        return numbers is not None and all(_COMPARISON_OPERATORS[b.comparison](numbers, b.numbers) for b in self.bounds)
 
 
-def parse(text: str) -> Pin:
-    """A pin from its text.
+def parse(text: str) -> ToolPin:
+    """Parse the text of a pin.
 
     Raises:
-        ValueError: it is not a pin; the reason says what is expected and where.
+        ValueError: the text is not a pin. The message says what was expected, and where.
     """
     version, mark, tools_hash = text.partition("#")
-    if mark and not (tools_hash.startswith(PREFIX) and is_hex(tools_hash.removeprefix(PREFIX), 64)):
+    if mark and not (tools_hash.startswith(HASH_PREFIX) and is_hex(tools_hash.removeprefix(HASH_PREFIX), 64)):
         raise ValueError(f"expected sha256- and 64 lower-case hex digits after #, got {tools_hash[:80]!r}")
     if not version and not mark:
         raise ValueError("expected a version, a range of versions, or # and the hash of the tools")
-    bounds = tuple(map(_bound, version.split(","))) if version.startswith(_RANGES_BEGIN_WITH) else ()
-    return Pin(version, bounds, tools_hash)
+    bounds = tuple(map(_parse_bound, version.split(","))) if version.startswith(_RANGE_PREFIXES) else ()
+    return ToolPin(version, bounds, tools_hash)
 
 
-def _bound(text: str) -> Bound:
-    comparison = next((sign for sign in _COMPARISONS if text.startswith(sign)), None)
-    numbers = None if comparison is None else _numbers(text.removeprefix(comparison))
+def _parse_bound(text: str) -> VersionBound:
+    comparison = next((sign for sign in _COMPARISON_OPERATORS if text.startswith(sign)), None)
+    numbers = None if comparison is None else _parse_version_numbers(text.removeprefix(comparison))
     if comparison is None or numbers is None:
-        raise ValueError(f"expected {', '.join(_COMPARISONS)} and numbers joined by dots, got {text[:80]!r}")
-    return Bound(comparison, numbers)
+        raise ValueError(f"expected {', '.join(_COMPARISON_OPERATORS)} and numbers joined by dots, got {text[:80]!r}")
+    return VersionBound(comparison, numbers)
 
 
-def _numbers(version: str) -> Numbers | None:
-    """The numbers of a released version, else None. Zeros at the end are dropped, so 1.4 and 1.4.0 are equal."""
+def _parse_version_numbers(version: str) -> VersionNumbers | None:
+    """Return the numbers of a released version, or None for any other version.
+
+    Trailing zeros are dropped, so 1.4 equals 1.4.0.
+    """
     parts = version.removeprefix("v").partition("+")[0].split(".")
-    if not all(part.isascii() and part.isdecimal() and len(part) <= _DIGITS_MAX for part in parts):
+    if not all(part.isascii() and part.isdecimal() and len(part) <= _VERSION_NUMBER_DIGITS_MAX for part in parts):
         return None
     numbers = list(map(int, parts))
     while numbers and not numbers[-1]:

@@ -1,8 +1,8 @@
-"""Principals: the canonical names of Ed25519 keys, which identify signers.
+"""Parses and formats principals, which are the canonical names of Ed25519 keys and identify signers.
 
-Written ``hmmm:pubkey:ed25519:<64 hex>``. Read after ``hmmm:pubkey:`` are also bare hex, unpadded base64url and a
-libp2p peer id (``12D3KooW…``, whose multihash wraps the raw key). Any other text is not a key; only clusters made with
-``--insecure-signers`` accept it.
+A principal is written as ``hmmm:pubkey:ed25519:<64 hex>``. After ``hmmm:pubkey:``, the parser also accepts bare hex,
+unpadded base64url and a libp2p peer id (``12D3KooW…``, whose multihash wraps the raw key). Any other text is not a key,
+and only clusters created with ``--insecure-signers`` accept it.
 """
 
 from __future__ import annotations
@@ -13,41 +13,46 @@ from functools import lru_cache
 
 from swoosh.hashing import is_hex
 
-PREFIX = "hmmm:pubkey:"
-CANONICAL = "hmmm:pubkey:ed25519:"
+PRINCIPAL_PREFIX = "hmmm:pubkey:"
+CANONICAL_PREFIX = "hmmm:pubkey:ed25519:"
 NODE_ROLES = ("node", "provider:*", "elector")
-"""The roles that a node's key needs."""
-WHOOSH_CALLER = "whoosh:"
-"""Begins the principal of a caller of WHOOSH's routes. It has no key, so a node signs on its behalf."""
-_BASE58 = {c: i for i, c in enumerate("123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz")}
-_LIBP2P_ED25519 = bytes.fromhex("002408011220")  # identity multihash, protobuf key type Ed25519, 32 bytes
+"""Lists the roles that a node's key needs."""
+WHOOSH_CALLER_PREFIX = "whoosh:"
+"""The principal of a caller of WHOOSH's routes begins with this.
+
+Such a caller has no key, so a node signs on its behalf.
+"""
+_BASE58_DIGIT_VALUES = {c: i for i, c in enumerate("123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz")}
+_LIBP2P_ED25519_PREFIX = bytes.fromhex("002408011220")  # identity multihash, protobuf key type Ed25519, 32 bytes
 
 
-def name_of(public_key: bytes) -> str:
-    """The principal of a raw 32-byte public key."""
-    return CANONICAL + public_key.hex()
+def format_principal(public_key: bytes) -> str:
+    """Format a raw 32-byte public key as a principal."""
+    return CANONICAL_PREFIX + public_key.hex()
 
 
 def normalise(signer: str) -> str:
-    """The canonical principal if ``signer`` is a key in any accepted form, else ``signer`` unchanged."""
-    key = key_of(signer)
-    return signer if key is None else name_of(key)
+    """Return the canonical principal if ``signer`` is a key in any accepted form, and otherwise return ``signer``
+    unchanged.
+    """
+    key = parse_public_key(signer)
+    return signer if key is None else format_principal(key)
 
 
 @lru_cache(maxsize=4_096)
-def key_of(signer: str) -> bytes | None:
-    """The raw public key in a signer text, or None if the text is not a key."""
-    if not signer.startswith(PREFIX):
+def parse_public_key(signer: str) -> bytes | None:
+    """Return the raw public key in a signer's name, or None if the text is not a key."""
+    if not signer.startswith(PRINCIPAL_PREFIX):
         return None
-    text = signer.removeprefix(PREFIX).removeprefix("ed25519:")
+    text = signer.removeprefix(PRINCIPAL_PREFIX).removeprefix("ed25519:")
     if is_hex(text.lower(), 64):
         return bytes.fromhex(text)
-    if signer.startswith(CANONICAL):
+    if signer.startswith(CANONICAL_PREFIX):
         return None
-    return _from_base64url(text) or _from_peer_id(text)
+    return _decode_base64url_key(text) or _decode_peer_id_key(text)
 
 
-def _from_base64url(text: str) -> bytes | None:
+def _decode_base64url_key(text: str) -> bytes | None:
     if len(text) != 43 or not text.isascii():
         return None
     try:
@@ -57,12 +62,12 @@ def _from_base64url(text: str) -> bytes | None:
     return raw if len(raw) == 32 else None
 
 
-def _from_peer_id(text: str) -> bytes | None:
-    if not text.startswith("12D3KooW") or len(text) > 64 or any(c not in _BASE58 for c in text):
+def _decode_peer_id_key(text: str) -> bytes | None:
+    if not text.startswith("12D3KooW") or len(text) > 64 or any(c not in _BASE58_DIGIT_VALUES for c in text):
         return None
     number = 0
     for character in text:
-        number = number * 58 + _BASE58[character]
+        number = number * 58 + _BASE58_DIGIT_VALUES[character]
     raw = number.to_bytes(47, "big").lstrip(b"\0")
     wrapped = b"\0" + raw
-    return wrapped[6:] if wrapped.startswith(_LIBP2P_ED25519) and len(wrapped) == 38 else None
+    return wrapped[6:] if wrapped.startswith(_LIBP2P_ED25519_PREFIX) and len(wrapped) == 38 else None

@@ -1,7 +1,7 @@
-"""A transition proposal (Brief §5): as sent, and in the normal form the reducer works on.
+"""Defines a transition proposal (Brief §5), both as it is sent and in the normalized form that the reducer uses.
 
-The bytes that were sent are kept unchanged, because their signature can be checked offline for as long as the log
-exists. Normalising makes a second value.
+The bytes that were sent are kept unchanged, so that their signature can be checked offline for as long as the log
+exists. Normalizing creates a second value.
 """
 
 from __future__ import annotations
@@ -12,29 +12,31 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import addresses, canonical, limits, principal
-from swoosh.errors import UNDECODABLE, Malformed
-from swoosh.hashing import GENESIS, digest, normalise
+from swoosh.errors import DECODE_ERRORS, Malformed
+from swoosh.hashing import GENESIS_STATE_HASH, digest, normalise
 from swoosh.hlc import HLC
 from swoosh.outcome import Code
 
 DEFAULT_PROJECT = "default"
 CLUSTER = "@cluster"
-PREVIOUS = "@prev"
-HEADERS = {
+PREVIOUS_STATE_REF = "@prev"
+FIELD_HEADERS = {
     "idem_key": ("X-Swoosh-Idem-Key", "Idempotency-Key", "idem_key"),
     "hlc": ("X-Swoosh-HLC", "hlc"),
     "window_id": ("X-Swoosh-Window-Id", "window_id"),
 }
-"""{member: the HTTP headers that may carry it}; clients write the first one (Brief §13)."""
+"""Maps each field of a proposal to the HTTP headers that may carry it. Clients send the first one (Brief §13)."""
 RESERVED_KEYS = STEWARD_KEY, BREACH_KEY, LEGACY_KEY = ("steward:", "breach:", "legacy:")
-"""How the idempotency keys of the nodes' own proposals begin."""
-_KEY_CHARACTERS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:@/-")
-_PROJECT_FIRST = frozenset("abcdefghijklmnopqrstuvwxyz0123456789")
-_PROJECT_REST = _PROJECT_FIRST | frozenset("._-")
+"""The idempotency keys of the nodes' own proposals begin with one of these prefixes."""
+_IDEM_KEY_CHARS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:@/-")
+_PROJECT_ID_FIRST_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789")
+_PROJECT_ID_CHARS = _PROJECT_ID_FIRST_CHARS | frozenset("._-")
 
 
-class Proposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON object of ``POST /transition``: the brief's eight fields and the five that came after it."""
+class TransitionProposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Holds the JSON body of ``POST /transition``: the fields that the design brief specifies, and those that were
+    added later.
+    """
 
     current_state_hash: str
     transition: str
@@ -50,8 +52,8 @@ class Proposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
     signature: str | None = None
 
 
-class Normal(NamedTuple):
-    """A proposal with every member in canonical form. ``head`` is a hash, ``genesis`` or ``@prev``."""
+class NormalizedProposal(NamedTuple):
+    """Holds a proposal with every field in canonical form. ``head`` is a hash, ``genesis`` or ``@prev``."""
 
     project: str
     transition: str
@@ -66,97 +68,103 @@ class Normal(NamedTuple):
     evidence: tuple[str, ...]
 
 
-_decoder = msgspec.json.Decoder(Proposal)
+_decoder = msgspec.json.Decoder(TransitionProposal)
 
 
-def decode(sent: bytes) -> Proposal:
-    """A Proposal from canonical bytes of an object as sent.
+def decode_proposal(sent: bytes) -> TransitionProposal:
+    """Decode a proposal from the canonical bytes that were sent.
 
     Raises:
-        Malformed: unknown, missing or wrongly typed members; the reason names the member.
+        Malformed: a field is unknown, missing or of the wrong type. The reason names the field.
     """
     try:
         return _decoder.decode(sent)
     except msgspec.ValidationError as error:
         raise Malformed(f"proposal: {error}") from None
-    except UNDECODABLE as error:
+    except DECODE_ERRORS as error:
         raise Malformed(f"proposal: not valid JSON: {error}") from None
 
 
 def inputs_hash(inputs: dict[str, Any]) -> str:
-    """``sha256-…`` of an inputs object, as ``inputs_hash`` must carry it."""
+    """Compute the ``sha256-…`` hash of the inputs, which a proposal must carry in ``inputs_hash``."""
     return digest("inputs", inputs)
 
 
-def normal(proposal: Proposal, *, trusting: bool = False) -> Normal:
-    """Check every member and put it into canonical form.
+def normalize_proposal(proposal: TransitionProposal, *, trusting: bool = False) -> NormalizedProposal:
+    """Check every field of a proposal, and convert it to canonical form.
 
-    ``trusting`` is for clusters made with ``--insecure-signers``: if a proposal has no inputs, their hash may be any
+    ``trusting`` is for clusters created with ``--insecure-signers``: if a proposal has no inputs, their hash may be any
     text.
 
     Raises:
-        Malformed: with MALFORMED, INPUTS_HASH_MISMATCH and a reason that names the member.
+        Malformed: with the code MALFORMED or INPUTS_HASH_MISMATCH, and a reason that names the field.
     """
-    signer = _text(proposal.signer, "signer", limits.SIGNER_CHARS_MAX)
+    signer = _validate_text_length(proposal.signer, "signer", limits.SIGNER_CHARS_MAX)
     behalf = proposal.on_behalf_of
-    return Normal(
+    return NormalizedProposal(
         project=project_id(proposal.project),
-        transition=_text(proposal.transition, "transition", limits.NAME_CHARS_MAX),
-        head=_head(proposal.current_state_hash),
+        transition=_validate_text_length(proposal.transition, "transition", limits.NAME_CHARS_MAX),
+        head=_normalize_state_hash(proposal.current_state_hash),
         inputs=proposal.inputs or {},
-        inputs_hash=_inputs_hash(proposal, trusting),
+        inputs_hash=_verify_inputs_hash(proposal, trusting),
         signer=principal.normalise(signer),
         principal=principal.normalise(
-            signer if behalf is None else _text(behalf, "on_behalf_of", limits.SIGNER_CHARS_MAX)
+            signer if behalf is None else _validate_text_length(behalf, "on_behalf_of", limits.SIGNER_CHARS_MAX)
         ),
-        idem_key=idem_key(proposal.idem_key),
+        idem_key=validate_idem_key(proposal.idem_key),
         hlc=HLC.parse(proposal.hlc),
-        window_id=_window(proposal.window_id),
-        evidence=_evidence(proposal.evidence),
+        window_id=_normalize_window_id(proposal.window_id),
+        evidence=_validate_evidence(proposal.evidence),
     )
 
 
 @lru_cache(maxsize=512)
-def read(sent: bytes, trusting: bool) -> Normal:
-    """``decode`` and ``normal`` in one. A node reads each proposal several times: to admit, to judge and to apply it.
+def parse_proposal(sent: bytes, trusting: bool) -> NormalizedProposal:
+    """Decode and normalize a proposal.
+
+    The result is cached, because a node reads each proposal several times: to admit, evaluate and apply it.
 
     Raises:
-        Malformed: as these two.
+        Malformed: the proposal cannot be decoded or normalized.
     """
-    return normal(decode(sent), trusting=trusting)
+    return normalize_proposal(decode_proposal(sent), trusting=trusting)
 
 
 def project_id(text: str) -> str:
-    """``text`` if it is a project id: ``[a-z0-9][a-z0-9._-]{0,63}``, or ``@cluster``.
+    """Check that the text is a project id, which is ``[a-z0-9][a-z0-9._-]{0,63}`` or ``@cluster``, and return it.
 
     Raises:
-        Malformed: otherwise.
+        Malformed: it is not.
     """
-    fits = 0 < len(text) <= limits.PROJECT_ID_CHARS_MAX and text[0] in _PROJECT_FIRST and _PROJECT_REST.issuperset(text)
+    fits = (
+        0 < len(text) <= limits.PROJECT_ID_CHARS_MAX
+        and text[0] in _PROJECT_ID_FIRST_CHARS
+        and _PROJECT_ID_CHARS.issuperset(text)
+    )
     if not fits and text != CLUSTER:
         raise Malformed(f"project: expected [a-z0-9][a-z0-9._-]{{0,63}}, got {text[:80]!r}")
     return text
 
 
-def idem_key(text: str) -> str:
-    """``text`` if it is an idempotency key: 1 to 200 of ``[A-Za-z0-9._:@/-]``.
+def validate_idem_key(text: str) -> str:
+    """Check that the text is an idempotency key, which has 1 to 200 of ``[A-Za-z0-9._:@/-]``, and return it.
 
     Raises:
-        Malformed: otherwise.
+        Malformed: it is not.
     """
-    if not (0 < len(text) <= limits.IDEM_KEY_CHARS_MAX and _KEY_CHARACTERS.issuperset(text)):
+    if not (0 < len(text) <= limits.IDEM_KEY_CHARS_MAX and _IDEM_KEY_CHARS.issuperset(text)):
         raise Malformed(f"idem_key: expected 1 to 200 of A-Z a-z 0-9 . _ : @ / -, got {text[:80]!r}")
     return text
 
 
-def _head(text: str) -> str:
-    return text if text in (GENESIS, PREVIOUS) else normalise(text, "current_state_hash")
+def _normalize_state_hash(text: str) -> str:
+    return text if text in (GENESIS_STATE_HASH, PREVIOUS_STATE_REF) else normalise(text, "current_state_hash")
 
 
-def _inputs_hash(proposal: Proposal, trusting: bool) -> str:
+def _verify_inputs_hash(proposal: TransitionProposal, trusting: bool) -> str:
     if proposal.inputs is None:
         if trusting:
-            return _text(proposal.inputs_hash, "inputs_hash", limits.NAME_CHARS_MAX)
+            return _validate_text_length(proposal.inputs_hash, "inputs_hash", limits.NAME_CHARS_MAX)
         return normalise(proposal.inputs_hash, "inputs_hash")
     actual = inputs_hash(proposal.inputs)
     if proposal.inputs_hash != actual:  # in another spelling, at best
@@ -166,14 +174,14 @@ def _inputs_hash(proposal: Proposal, trusting: bool) -> str:
     return actual
 
 
-def _window(text: str) -> str:
+def _normalize_window_id(text: str) -> str:
     bare = text.removeprefix("backbeat:")
-    if len(bare) > limits.WINDOW_ID_CHARS_MAX or not addresses.PRINTABLE.issuperset(bare):
+    if len(bare) > limits.WINDOW_ID_CHARS_MAX or not addresses.PRINTABLE_ASCII_CHARS.issuperset(bare):
         raise Malformed(f"window_id: expected at most {limits.WINDOW_ID_CHARS_MAX} printable ASCII characters")
     return bare
 
 
-def _evidence(sent: tuple[str, ...]) -> tuple[str, ...]:
+def _validate_evidence(sent: tuple[str, ...]) -> tuple[str, ...]:
     if len(sent) > limits.EVIDENCE_MAX:
         raise Malformed(f"evidence: more than {limits.EVIDENCE_MAX} addresses")
     for position, text in enumerate(sent):
@@ -181,12 +189,12 @@ def _evidence(sent: tuple[str, ...]) -> tuple[str, ...]:
     return sent
 
 
-def _text(text: str, what: str, longest: int) -> str:
+def _validate_text_length(text: str, what: str, longest: int) -> str:
     if not 0 < len(text) <= longest:
         raise Malformed(f"{what}: expected 1 to {longest} characters")
     return text
 
 
-def to_sent(proposal: dict[str, Any]) -> bytes:
-    """The bytes kept in the log for an object as sent: its canonical encoding, signature included."""
+def encode_for_log(proposal: dict[str, Any]) -> bytes:
+    """Encode an object that was sent, including its signature, as the canonical bytes that the log stores."""
     return canonical.encode(proposal)

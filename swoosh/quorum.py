@@ -1,8 +1,8 @@
-"""Quorum certificates: what electors sign, and the hash that identifies a set of members (Brief §6).
+"""Defines the votes of quorum certificates, and the hash that identifies a set of members (Brief §6).
 
 A vote is an Ed25519 signature over cluster, project, election, member set and motion, so it is valid only for these.
-Signatures are verified before the log; the guards count the principals with a valid vote. This module neither verifies
-nor counts: it defines what a vote is and which bytes it covers.
+Signatures are verified before the log, and the guards count the principals with a valid vote. This module neither
+verifies nor counts: it defines what a vote is and which bytes it covers.
 """
 
 from __future__ import annotations
@@ -19,32 +19,34 @@ from swoosh.inputs import Count, Principal
 from swoosh.principal import normalise
 from swoosh.signing import vote_preimage
 
-APPROVE = "approve"
-REELECT = "reelect"
-EJECT = "eject:"
+APPROVE_MOTION = "approve"
+REELECT_MOTION = "reelect"
+EJECT_MOTION_PREFIX = "eject:"
 
-Motion = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX + len(EJECT))]
-"""``approve``, ``reelect``, or ``eject:`` and a role."""
+Motion = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX + len(EJECT_MOTION_PREFIX))]
+"""A motion is ``approve``, ``reelect``, or ``eject:`` followed by a role."""
 Signature = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
 
 # The motion that each transition needs votes for. Votes for another motion do not count.
-_MOTIONS: dict[str, Callable[[Mapping[str, Any]], str]] = {
-    "COUNCIL_QUORUM_CERT": lambda inputs: APPROVE,
-    "COUNCIL_MEMBER_EJECTED": lambda inputs: f"{EJECT}{inputs.get('role')}",
-    "COUNCIL_REELECTION_CALLED": lambda inputs: REELECT,
+_MOTION_BY_TRANSITION: dict[str, Callable[[Mapping[str, Any]], str]] = {
+    "COUNCIL_QUORUM_CERT": lambda inputs: APPROVE_MOTION,
+    "COUNCIL_MEMBER_EJECTED": lambda inputs: f"{EJECT_MOTION_PREFIX}{inputs.get('role')}",
+    "COUNCIL_REELECTION_CALLED": lambda inputs: REELECT_MOTION,
 }
 
 
 class SignedVote(NamedTuple):
-    """An elector's vote: the elector, the bytes covered, the signature as sent."""
+    """Holds an elector, the bytes that the elector's vote covers, and the signature as it was sent."""
 
     voter: str
     preimage: bytes
     signature: str
 
 
-class Vote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A vote as it is sent, before it is part of a certificate: the signed ballot, the elector and the signature."""
+class SubmittedVote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds a vote as it is sent, before it is part of a certificate: the signed fields, the elector and the
+    signature.
+    """
 
     cluster_id: Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
     project: Annotated[str, Meta(max_length=limits.PROJECT_ID_CHARS_MAX)]
@@ -56,34 +58,36 @@ class Vote(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def preimage(self) -> bytes:
-        """The bytes its signature covers."""
+        """Return the bytes that the vote's signature covers."""
         return vote_preimage(self.cluster_id, self.project, self.election, self.member_set_hash, self.vote)
 
     @property
     def ballot(self) -> dict[str, str]:
-        """The part of the vote that a certificate lists for each elector. The other members are the same for all
-        votes."""
+        """Return the fields that a certificate lists for each elector. The other fields are the same for all votes."""
         return {"voter": self.voter, "vote": self.vote, "signature": self.signature}
 
 
 def majority(count: int) -> int:
-    """More than half of ``count``."""
+    """Return the smallest number that is more than half of ``count``."""
     return count // 2 + 1
 
 
 def member_set_hash(members: Iterable[tuple[str, str, str]]) -> str:
-    """``sha256-…`` of a council: (role, agent, principal) of every member, in any order."""
+    """Compute the ``sha256-…`` hash of a council from the role, agent and principal of every member, given in any
+    order.
+    """
     listed = [{"role": role, "agent": agent, "principal": principal} for role, agent, principal in sorted(members)]
     return digest("members", listed)
 
 
-def votes_in(transition: str, inputs: Mapping[str, Any], cluster_id: str, project: str) -> list[SignedVote]:
-    """The votes in a proposal for its own transition, to be verified before the log.
+def extract_votes(transition: str, inputs: Mapping[str, Any], cluster_id: str, project: str) -> list[SignedVote]:
+    """Extract the votes that a proposal carries for its own transition, so that they can be verified before it enters
+    the log.
 
-    ``transition`` is the canonical name, ``inputs`` the object as sent. Malformed votes are left out and nothing is
-    raised, because the reducer refuses them later.
+    ``transition`` is the canonical name, and ``inputs`` is the object as it was sent. Malformed votes are skipped
+    without an error, because the reducer refuses them later.
     """
-    motion = _MOTIONS.get(transition)
+    motion = _MOTION_BY_TRANSITION.get(transition)
     election, set_hash, votes = inputs.get("election"), inputs.get("member_set_hash", ""), inputs.get("votes")
     if motion is None or not isinstance(votes, list | tuple) or len(votes) > limits.ELECTORS_MAX:
         return []

@@ -1,8 +1,8 @@
-"""The reducer: judges one proposal on one state and returns one outcome (Brief §4).
+"""Implements the reducer, which evaluates one proposal on one state and returns one outcome (Brief §4).
 
-A pure function that returns an outcome for any proposal. It names no transition, phase or region: the chart defines
-what may happen, guards decide whether it does, effects say what changes, and this module fixes the order of the checks.
-Signatures were verified before the log. Nothing here may depend on the build, the clock or the node.
+It is a pure function that returns an outcome for any proposal. It names no transition, phase or region: the chart
+defines what may happen, guards decide whether it does, effects say what changes, and this module fixes the order of the
+checks. Signatures were verified before the log. Nothing here may depend on the build, the clock or the node.
 """
 
 from __future__ import annotations
@@ -13,24 +13,26 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 
 from swoosh import decision, idempotency, invariants, limits, parts, retention, state, wal
-from swoosh.catalog import CHOICES, EFFECTS, INPUTS, Context, Registry, judge
+from swoosh.catalog import CHOICES, EFFECTS, INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
 from swoosh.decision import DecisionRecord
-from swoosh.hashing import GENESIS
-from swoosh.hlc import HLC, merge
+from swoosh.hashing import GENESIS_STATE_HASH
+from swoosh.hlc import HLC, compute_next_hlc
 from swoosh.idempotency import LedgerEntry
-from swoosh.outcome import HOLDS, Accepted, Code, GuardOutcome, Refused
-from swoosh.parts import WHOLE, Part
-from swoosh.proposal import CLUSTER, Normal
-from swoosh.state import SERVED, HlcLast, Project, Regions, RemovedRecords
+from swoosh.outcome import CLOSED_GATE_REASONS, Accepted, Code, GuardOutcome, Refused
+from swoosh.parts import WHOLE_PROJECT, ProjectPart
+from swoosh.proposal import CLUSTER, NormalizedProposal
+from swoosh.state import SERVED_REGION_NAMES, HlcLast, Project, Regions, RemovedRecords
 from swoosh.wal import WalRecord
 
 
-class View(Protocol):
-    """The state a proposal is judged on: the committed state, with or without pending changes on top."""
+class StateView(Protocol):
+    """Provides the state on which a proposal is evaluated: the committed state, with or without pending changes on
+    top.
+    """
 
     @property
-    def registry(self) -> Registry: ...
+    def registry(self) -> SharedRegistry: ...
 
     def project(self, project_id: str) -> Project | None: ...
 
@@ -38,16 +40,18 @@ class View(Protocol):
 
 
 class Place(msgspec.Struct, frozen=True):
-    """The place in the log at which a proposal is judged. ``stamp_us`` is the leader stamp, the only time the reducer
-    knows."""
+    """Gives the position in the log at which a proposal is evaluated.
+
+    ``stamp_us`` is the leader's time stamp, which is the only time that the reducer knows.
+    """
 
     index: int
     term: int
     stamp_us: int
 
 
-class Step(NamedTuple):
-    """An accepted proposal: the outcome, the new project, and the new records."""
+class AppliedTransition(NamedTuple):
+    """Holds the results of an accepted proposal: the outcome, the new state of the project, and the new records."""
 
     outcome: Accepted
     project: Project
@@ -59,33 +63,40 @@ class Step(NamedTuple):
 
 
 def reduce(
-    chart: Chart, view: View, place: Place, proposal: Normal, *, voters: tuple[str, ...] = (), trusting: bool = False
-) -> Step | Accepted | Refused:
-    """Judge one proposal.
+    chart: Chart,
+    view: StateView,
+    place: Place,
+    proposal: NormalizedProposal,
+    *,
+    voters: tuple[str, ...] = (),
+    trusting: bool = False,
+) -> AppliedTransition | Accepted | Refused:
+    """Evaluate one proposal on the given state.
 
-    ``voters`` are principals whose votes were verified before the log; ``trusting`` says that the proposal was taken
-    unsigned by a cluster made with ``--insecure-signers``.
+    ``voters`` are the principals whose votes were verified before the log. ``trusting`` means that a cluster created
+    with ``--insecure-signers`` took the proposal unsigned.
 
     Returns:
-        A Step when accepted now, an Accepted with ``duplicate`` when it was accepted before, else a Refused.
+        An AppliedTransition if it is accepted now, an Accepted with ``duplicate`` if it was accepted before, and
+            otherwise a Refused.
 
     Raises:
-        InvariantBroken: the transition would break a law. The caller answers INTERNAL and changes nothing.
+        InvariantBroken: the transition would break an invariant. The caller responds with INTERNAL and changes nothing.
     """
-    statechart = chart.of(proposal.project)
-    transition = statechart.resolve(proposal.transition)
+    statechart = chart.get_statechart(proposal.project)
+    transition = statechart.find_transition(proposal.transition)
     held = view.project(proposal.project)
-    project = state.absent(proposal.project) if held is None else held
-    refuse = _Refusal(project, proposal, transition)
+    project = state.build_absent_project(proposal.project) if held is None else held
+    refuse = _RefusalBuilder(project, proposal, transition)
 
     # 1. A used key: return the recorded outcome for the same operation, refuse another one.
     remembered = view.ledger(proposal.project, proposal.idem_key)
-    if remembered is not None and _still_counts(remembered, project, view.registry):
-        return _recall(remembered, proposal, transition, project, refuse)
+    if remembered is not None and _is_idem_key_retained(remembered, project, view.registry):
+        return _answer_repeated_key(remembered, proposal, transition, project, refuse)
 
     # 2. Refuse unknown names, and inputs that do not fit the transition.
     if transition is None:
-        return refuse(Code.UNKNOWN_TRANSITION, _unknown(chart, proposal))
+        return refuse(Code.UNKNOWN_TRANSITION, _describe_unknown_transition(chart, proposal))
     if held is None and not transition.creates:
         return refuse(Code.UNKNOWN_PROJECT, f"there is no project {proposal.project!r}")
     try:
@@ -95,26 +106,26 @@ def reduce(
 
     # 3. Refuse a proposal that is so old that its key may be forgotten, and one that was decided neither on HEAD nor on
     # the present state of the part that it concerns.
-    removed = retention.removed_of(project.regions)
+    removed = retention.get_removed_records(project.regions)
     if removed and proposal.hlc <= HLC.parse(removed.hlc):
-        return refuse(Code.HLC_REGRESSION, _too_old(proposal, removed))
-    part = _seen(chart, transition, proposal, project)
+        return refuse(Code.HLC_REGRESSION, _describe_hlc_before_retention(proposal, removed))
+    part = _match_expected_state(chart, transition, proposal, project)
     if part is None:
-        return _stale(chart, transition, proposal, project, refuse)
+        return _refuse_stale_state(chart, transition, proposal, project, refuse)
 
     # 4. Refuse an HLC that is earlier than the last one, tied with it, or too far ahead.
-    if late := _out_of_order(proposal, project, place, view.registry, part):
+    if late := _find_hlc_problem(proposal, project, place, view.registry, part):
         return refuse(*late)
-    proposal = _in_order(proposal, project, part)
+    proposal = _advance_hlc_if_needed(proposal, project, part)
 
     # 5. Check the holds on the region.
     for gate in transition.gates:
-        closing = closing_phase(gate.closed_while, project)
+        closing = explain_closed_gate(gate.closed_while, project)
         if closing:
             return refuse(gate.code, closing)
 
     # 6. Check the phase of the region, and of other regions that the transition depends on.
-    misplaced = wrong_phase(transition, project)
+    misplaced = explain_wrong_phase(transition, project)
     if misplaced:
         return refuse(Code.WRONG_PHASE, misplaced)
 
@@ -138,19 +149,19 @@ def reduce(
         trusting=trusting,
         before=project,
     )
-    outcomes = tuple(judge(name, context) for name in transition.judged_by)
+    outcomes = tuple(run_guard(name, context) for name in transition.judged_by)
     failing = next((outcome for outcome in outcomes if not outcome.ok), None)
     if failing:
         return refuse(Code.GUARD_REJECTED, *failing.reasons, failing=failing.name, outcomes=outcomes)
 
     # 8. Apply the changes, check the laws, compute the hash and the records.
-    return _accept(transition, context, project, place, proposal, outcomes, part)
+    return _apply_transition(transition, context, project, place, proposal, outcomes, part)
 
 
-class _Refusal:
-    """Builds the refusals of one proposal, which share most members."""
+class _RefusalBuilder:
+    """Builds the refusals of one proposal, which have most of their fields in common."""
 
-    def __init__(self, project: Project, proposal: Normal, transition: Transition | None) -> None:
+    def __init__(self, project: Project, proposal: NormalizedProposal, transition: Transition | None) -> None:
         self._project, self._proposal = project, proposal
         self._name = transition.name if transition else proposal.transition
 
@@ -179,71 +190,98 @@ class _Refusal:
         )
 
 
-def _unknown(chart: Chart, proposal: Normal) -> str:
+def _describe_unknown_transition(chart: Chart, proposal: NormalizedProposal) -> str:
     name = proposal.transition[:64]
-    if proposal.project != CLUSTER and chart.cluster.resolve(name):
+    if proposal.project != CLUSTER and chart.cluster.find_transition(name):
         return f"{name} belongs to the project {CLUSTER}, not to {proposal.project}"
-    if proposal.project == CLUSTER and chart.project.resolve(name):
+    if proposal.project == CLUSTER and chart.project.find_transition(name):
         return f"{name} belongs to a project, not to {CLUSTER}"
     return f"there is no transition {name!r}"
 
 
-def _still_counts(entry: LedgerEntry, project: Project, registry: Registry) -> bool:
-    """Whether a key is remembered. The state alone decides that, however late a store deletes the key's row."""
-    removed = retention.removed_of(project.regions)
+def _is_idem_key_retained(entry: LedgerEntry, project: Project, registry: SharedRegistry) -> bool:
+    """Return whether this ledger entry's key is still remembered.
+
+    The state alone decides that, however late a store deletes the key's row.
+    """
+    removed = retention.get_removed_records(project.regions)
     is_pruned = entry.index < registry.cluster.ledgers.horizons.get(project.id, 0)
     return not is_pruned and not (removed and entry.seq <= removed.seq)
 
 
-def _too_old(proposal: Normal, removed: RemovedRecords) -> str:
+def _describe_hlc_before_retention(proposal: NormalizedProposal, removed: RemovedRecords) -> str:
     return (
         f"the HLC {proposal.hlc} is not later than {removed.hlc}, up to which the project's records and keys are "
         "removed, so this request may have been applied before; if you sign it again, it is a new request"
     )
 
 
-def _recall(
-    entry: LedgerEntry, proposal: Normal, transition: Transition | None, project: Project, refuse: _Refusal
+def _answer_repeated_key(
+    entry: LedgerEntry,
+    proposal: NormalizedProposal,
+    transition: Transition | None,
+    project: Project,
+    refuse: _RefusalBuilder,
 ) -> Accepted | Refused:
     name = transition.name if transition else proposal.transition
-    if entry.intent != idempotency.intent(proposal.project, name, proposal.inputs_hash, proposal.principal):
+    if entry.intent != idempotency.compute_intent_hash(
+        proposal.project, name, proposal.inputs_hash, proposal.principal
+    ):
         return refuse(
             Code.IDEM_KEY_REUSED,
             f"the key {proposal.idem_key!r} already belongs to {entry.transition} at log index {entry.index}",
             record=msgspec.to_builtins(entry),
         )
-    return idempotency.recorded(entry, proposal.project, proposal.idem_key, quarantined=project.quarantined)
+    return idempotency.build_duplicate_outcome(
+        entry, proposal.project, proposal.idem_key, quarantined=project.quarantined
+    )
 
 
-def _decided_on(proposal: Normal, project: Project) -> str:
-    """The state hash a proposal was decided on. ``genesis`` stands for a project's first state; `default` exists from
-    the start, so its first state differs from that of a project not yet created."""
-    if proposal.head != GENESIS:
+def _resolve_expected_state_hash(proposal: NormalizedProposal, project: Project) -> str:
+    """Return the state hash on which a proposal was decided.
+
+    ``genesis`` stands for a project's first state. `default` exists from the start, so its first state differs from
+    that of a project that is not created yet.
+    """
+    if proposal.head != GENESIS_STATE_HASH:
         return proposal.head
-    return state.GENESIS_HASH if project.seq else project.state_hash
+    return state.EMPTY_PROJECT_STATE_HASH if project.seq else project.state_hash
 
 
-def _seen(chart: Chart, transition: Transition, proposal: Normal, project: Project) -> Part | None:
-    """What a proposal was decided on: the whole project, or the part that it concerns. None if that has changed."""
-    if _decided_on(proposal, project) == project.state_hash:
-        return WHOLE
-    return parts.seen(chart, transition, project, proposal.inputs, proposal.head)
+def _match_expected_state(
+    chart: Chart, transition: Transition, proposal: NormalizedProposal, project: Project
+) -> ProjectPart | None:
+    """Return the part on which a proposal was decided, which is the whole project or the part that it affects.
+
+    Return None if that has changed since.
+    """
+    if _resolve_expected_state_hash(proposal, project) == project.state_hash:
+        return WHOLE_PROJECT
+    return parts.match_part_hash(chart, transition, project, proposal.inputs, proposal.head)
 
 
-def _stale(chart: Chart, transition: Transition, proposal: Normal, project: Project, refuse: _Refusal) -> Refused:
-    now = parts.concerned(chart, transition, project, proposal.inputs)
-    reason = f"it was decided on state {_decided_on(proposal, project)}, but HEAD is now {project.state_hash}"
+def _refuse_stale_state(
+    chart: Chart, transition: Transition, proposal: NormalizedProposal, project: Project, refuse: _RefusalBuilder
+) -> Refused:
+    now = parts.find_affected_part(chart, transition, project, proposal.inputs)
+    reason = (
+        f"it was decided on state {_resolve_expected_state_hash(proposal, project)}, "
+        f"but HEAD is now {project.state_hash}"
+    )
     return refuse(Code.STALE_STATE, reason, part_hash=now.hash if now else "")
 
 
-def _out_of_order(
-    proposal: Normal, project: Project, place: Place, registry: Registry, part: Part
+def _find_hlc_problem(
+    proposal: NormalizedProposal, project: Project, place: Place, registry: SharedRegistry, part: ProjectPart
 ) -> tuple[Code, str] | None:
-    """Why the time of a proposal does not fit. Callers that name parts do not wait for each other, so their clocks may
-    differ by as much as one may be ahead of the cluster's. A request that was held up for longer stays refused."""
+    """Return the code and reason if the proposal's HLC is too early, tied or too far ahead, and otherwise None.
+
+    Callers that name parts do not wait for each other, so their clocks may differ by as much as one may be ahead of the
+    cluster's. A request that was delayed for longer is still refused.
+    """
     last, allowed = project.regions.hlc_last, registry.setting("max_skew_ms")
     last_hlc = HLC.parse(last.hlc)
-    has_next = part != WHOLE and last_hlc.counter < limits.HLC_COUNTER_MAX
+    has_next = part != WHOLE_PROJECT and last_hlc.counter < limits.HLC_COUNTER_MAX
     if proposal.hlc < last_hlc and not (has_next and proposal.hlc.ms >= last_hlc.ms - allowed):
         return Code.HLC_REGRESSION, f"the HLC {proposal.hlc} is earlier than {last_hlc}, the last one applied"
     is_tied = proposal.hlc == last_hlc and (proposal.signer, proposal.idem_key) <= (last.signer, last.idem_key)
@@ -255,24 +293,28 @@ def _out_of_order(
     return None
 
 
-def _in_order(proposal: Normal, project: Project, part: Part) -> Normal:
-    """A proposal that names a part gets the next HLC after the project's last if its own is not later. So the steps of
-    a project stay in order."""
+def _advance_hlc_if_needed(proposal: NormalizedProposal, project: Project, part: ProjectPart) -> NormalizedProposal:
+    """Give a proposal that names a part the next HLC after the project's last one, unless its own is later.
+
+    This keeps a project's transitions in order.
+    """
     last = HLC.parse(project.regions.hlc_last.hlc)
-    return proposal if part == WHOLE or proposal.hlc > last else proposal._replace(hlc=merge(0, last))
+    return (
+        proposal if part == WHOLE_PROJECT or proposal.hlc > last else proposal._replace(hlc=compute_next_hlc(0, last))
+    )
 
 
-def closing_phase(closed_while: Mapping[str, tuple[str, ...]], project: Project) -> str | None:
-    """Why a gate is closed, in words; None if it is open."""
+def explain_closed_gate(closed_while: Mapping[str, tuple[str, ...]], project: Project) -> str | None:
+    """Return why the gate is closed, or None if it is open."""
     for region, phases in closed_while.items():
         phase = getattr(project.regions, region).phase
         if phase in phases:
-            return HOLDS.get((region, phase), f"the project is on hold: {region} is in phase {phase}")
+            return CLOSED_GATE_REASONS.get((region, phase), f"the project is on hold: {region} is in phase {phase}")
     return None
 
 
-def wrong_phase(transition: Transition, project: Project) -> str | None:
-    """Which region is in a phase that the transition does not allow, in words; None if there is none."""
+def explain_wrong_phase(transition: Transition, project: Project) -> str | None:
+    """Describe the first region whose phase does not allow the transition, or return None if there is none."""
     for region, phases in {transition.region: transition.sources, **transition.asks}.items():
         phase = getattr(project.regions, region).phase
         if phase not in phases:
@@ -280,28 +322,28 @@ def wrong_phase(transition: Transition, project: Project) -> str | None:
     return None
 
 
-def _accept(
+def _apply_transition(
     transition: Transition,
     context: Context,
     project: Project,
     place: Place,
-    proposal: Normal,
+    proposal: NormalizedProposal,
     outcomes: tuple[GuardOutcome, ...],
-    part: Part,
-) -> Step:
-    regions = _regions_after(transition, context, project, proposal)
-    after_regions, hashes, post_hash = state.rehash(project, regions)
+    part: ProjectPart,
+) -> AppliedTransition:
+    regions = _compute_changed_regions(transition, context, project, proposal)
+    after_regions, hashes, post_hash = state.apply_region_changes(project, regions)
     invariants.check(transition, project.regions, after_regions)
-    record = _record(transition, project, place, proposal, outcomes, after_regions.epoch, post_hash)
-    if part != WHOLE:
+    record = _build_wal_record(transition, project, place, proposal, outcomes, after_regions.epoch, post_hash)
+    if part != WHOLE_PROJECT:
         record = msgspec.structs.replace(record, decided_on={part.name: part.hash})
     if transition.logged:
-        record = msgspec.structs.replace(record, logged_inputs=_logged(transition, context.inputs))
-    return step(project, record, after_regions, hashes, context.registry.setting("redactions"))
+        record = msgspec.structs.replace(record, logged_inputs=_select_logged_inputs(transition, context.inputs))
+    return build_applied_transition(project, record, after_regions, hashes, context.registry.setting("redactions"))
 
 
-def _logged(transition: Transition, inputs: object) -> dict[str, Any]:
-    """The inputs that the record shows, so that the history can be read without the proposals."""
+def _select_logged_inputs(transition: Transition, inputs: object) -> dict[str, Any]:
+    """Select the inputs that the WAL record shows, so that the history can be read without the proposals."""
     found = {}
     for path in transition.logged:
         name, _, member = path.partition(".")
@@ -313,14 +355,16 @@ def _logged(transition: Transition, inputs: object) -> dict[str, Any]:
     return found
 
 
-def step(
+def build_applied_transition(
     project: Project, record: WalRecord, regions: Regions, region_hashes: dict[str, str], redactions: Sequence[str]
-) -> Step:
-    """Everything that follows from the next record of a project and the regions after it."""
+) -> AppliedTransition:
+    """Derive the new project, the Decision Record, the ledger entry and the outcome from a project's next WAL
+    record and its regions after that record.
+    """
     record_bytes = wal.encode(record)
-    record_hash = wal.record_hash(record_bytes)
-    decided, decision_bytes = decision.encoded(record, record_hash, project.dr_head, redactions)
-    entry = idempotency.entry_of(record, record_hash, decided.dr_id)
+    record_hash = wal.compute_record_hash(record_bytes)
+    decided, decision_bytes = decision.derive_and_encode_record(record, record_hash, project.dr_head, redactions)
+    entry = idempotency.build_ledger_entry(record, record_hash, decided.dr_id)
     after = Project(
         id=project.id,
         regions=regions,
@@ -329,7 +373,7 @@ def step(
         seq=record.seq,
         wal_head=record_hash,
         dr_head=decided.dr_id,
-        ledger_digest=idempotency.digest_after(project.ledger_digest, record.idem_key, entry),
+        ledger_digest=idempotency.advance_ledger_digest(project.ledger_digest, record.idem_key, entry),
     )
     outcome = Accepted(
         project=record.project,
@@ -345,14 +389,14 @@ def step(
         guard_outcomes=record.guard_outcomes,
         quarantined=after.quarantined,
     )
-    return Step(outcome, after, record, record_bytes, decided, decision_bytes, entry)
+    return AppliedTransition(outcome, after, record, record_bytes, decided, decision_bytes, entry)
 
 
-def _record(
+def _build_wal_record(
     transition: Transition,
     project: Project,
     place: Place,
-    proposal: Normal,
+    proposal: NormalizedProposal,
     outcomes: tuple[GuardOutcome, ...],
     epochs: dict[str, int],
     post_hash: str,
@@ -380,17 +424,22 @@ def _record(
     )
 
 
-def _regions_after(transition: Transition, context: Context, project: Project, proposal: Normal) -> dict[str, Any]:
-    """{region: new value} of every region that changes. The effect sets the data, the chart sets phases and epochs."""
+def _compute_changed_regions(
+    transition: Transition, context: Context, project: Project, proposal: NormalizedProposal
+) -> dict[str, Any]:
+    """Compute the new value of every region that changes.
+
+    The effect sets the data, and the chart sets phases and epochs.
+    """
     changed = dict(EFFECTS[transition.effect](context)) if transition.effect else {}
-    invariants.check_frame(transition, changed)
+    invariants.check_changed_regions(transition, changed)
     source = getattr(project.regions, transition.region).phase
     target = CHOICES[transition.choice.name](context) if transition.choice else transition.targets[source]
     epoch = dict(project.regions.epoch)
     for region, phase in {transition.region: target, **transition.also}.items():
         value = changed.get(region, getattr(project.regions, region))
         changed[region] = msgspec.structs.replace(value, phase=phase)
-        served = SERVED[type(project.regions)][region]
+        served = SERVED_REGION_NAMES[type(project.regions)][region]
         epoch[served] = epoch.get(served, 0) + 1
     changed["epoch"] = epoch
     changed["hlc_last"] = HlcLast(str(proposal.hlc), proposal.signer, proposal.idem_key)

@@ -1,10 +1,10 @@
-"""The entry with which a cluster begins that continues the state of another one.
+"""Builds the first log entry of a cluster that is restored from the state of another one.
 
 A restored cluster has its own id, members and keys, so ``@cluster`` must change before anybody can vote. That change is
-an ordinary record, made from the genesis instead of a proposal: the chains of records go on without a gap, and the
-record names the state it came from. Every node of the new cluster starts with the same one.
+an ordinary record, built from the genesis instead of a proposal. So the chains of records continue without a gap, and
+the record names the state that it came from. Every node of the new cluster starts with the same record.
 
-This module judges nothing and uses no clock: the caller passes the time.
+This module evaluates no guards and uses no clock: the caller passes the time.
 """
 
 from __future__ import annotations
@@ -14,55 +14,59 @@ from collections.abc import Iterator
 import msgspec
 
 from swoosh import state
-from swoosh.genesis import Genesis, Origin, cluster_id
-from swoosh.hlc import HLC, merge
+from swoosh.genesis import Genesis, RestoreOrigin, cluster_id
+from swoosh.hlc import HLC, compute_next_hlc
 from swoosh.machine import Applied, Machine, Position
 from swoosh.proposal import CLUSTER, inputs_hash
-from swoosh.reducer import step
-from swoosh.state import SERVED, ClusterRegions, HlcLast, Identity, Members
+from swoosh.reducer import build_applied_transition
+from swoosh.state import SERVED_REGION_NAMES, ClusterRegions, HlcLast, Identity, MembersRegion
 from swoosh.wal import WalRecord
 
-RESTORED = "CLUSTER_RESTORED"
-"""The name of the record. It is no transition of the chart: nobody can propose it."""
-LEFT_OUT = 1_000_000_000
-"""How many log indexes and terms the new cluster leaves out. The earlier one may have gone on after the state that is
-restored, and callers, watchers and effect receivers know the numbers it used."""
+RESTORED_RECORD_NAME = "CLUSTER_RESTORED"
+"""Names the record of a restore. It is not a transition of the chart, so nobody can propose it."""
+RESTORE_INDEX_GAP = 1_000_000_000
+"""A restored cluster skips this many log indexes and terms.
+
+The earlier cluster may have continued after the restored state, and callers, watchers and effect receivers know the
+numbers that it used.
+"""
 
 
-def first_index(genesis: Genesis) -> int:
-    """The log index of a cluster's first entry."""
-    return genesis.origin.index + LEFT_OUT if isinstance(genesis.origin, Origin) else 1
+def compute_first_index(genesis: Genesis) -> int:
+    """Return the log index of a cluster's first entry."""
+    return genesis.origin.index + RESTORE_INDEX_GAP if isinstance(genesis.origin, RestoreOrigin) else 1
 
 
-def first_term(genesis: Genesis) -> int:
-    """The term with which the stores of a cluster begin."""
-    return genesis.origin.term + LEFT_OUT if isinstance(genesis.origin, Origin) else 0
+def compute_first_term(genesis: Genesis) -> int:
+    """Return the Raft term with which the stores of a cluster begin."""
+    return genesis.origin.term + RESTORE_INDEX_GAP if isinstance(genesis.origin, RestoreOrigin) else 0
 
 
-def first_entry(machine: Machine, last_hlc: HLC, genesis: Genesis, now_us: int) -> Applied:
-    """What the first entry of the cluster of ``genesis`` changes in the state of ``machine``.
+def build_restore_entry(machine: Machine, last_hlc: HLC, genesis: Genesis, now_us: int) -> Applied:
+    """Compute the changes that the restored cluster's first entry makes to the state of ``machine``.
 
     The members become those of the genesis, its identities are added, and the keys of the earlier nodes are revoked.
     ``last_hlc`` is the greatest HLC that any project has applied.
     """
     held, origin, before = machine.project(CLUSTER), genesis.origin, machine.position
-    assert held is not None and isinstance(origin, Origin)
-    position = Position(first_index(genesis), first_term(genesis), max(now_us, before.stamp_us + 1))
-    regions = state.as_cluster(held.regions)
+    assert held is not None and isinstance(origin, RestoreOrigin)
+    position = Position(compute_first_index(genesis), compute_first_term(genesis), max(now_us, before.stamp_us + 1))
+    regions = state.as_cluster_regions(held.regions)
     source = f"{cluster_id(origin.genesis)}@{origin.index}"
     signer = next(each.principal for each in genesis.identities if "admin" in each.roles)
-    time, key = str(merge(now_us // 1000, last_hlc)), f"restored:{source}"
+    time, key = str(compute_next_hlc(now_us // 1000, last_hlc)), f"restored:{source}"
     epoch = dict(regions.epoch)
     for changed in ("identities", "members"):
-        name = SERVED[ClusterRegions][changed]
+        name = SERVED_REGION_NAMES[ClusterRegions][changed]
         epoch[name] = epoch.get(name, 0) + 1
-    after, hashes, post_hash = state.rehash(
+    after, hashes, post_hash = state.apply_region_changes(
         held,
         {
             "identities": msgspec.structs.replace(
-                regions.identities, entries=regions.identities.entries.update(_identities(regions, genesis))
+                regions.identities,
+                entries=regions.identities.entries.update(_iter_changed_identities(regions, genesis)),
             ),
-            "members": Members(nodes={node: state.ClusterMember() for node in genesis.nodes}),
+            "members": MembersRegion(nodes={node: state.ClusterMember() for node in genesis.nodes}),
             "epoch": epoch,
             "hlc_last": HlcLast(time, signer, key),
         },
@@ -74,7 +78,7 @@ def first_entry(machine: Machine, last_hlc: HLC, genesis: Genesis, now_us: int) 
         project=CLUSTER,
         region="members",
         state_pre_hash=held.state_hash,
-        transition_name=RESTORED,
+        transition_name=RESTORED_RECORD_NAME,
         inputs_hash=inputs_hash({}),
         signer=signer,
         on_behalf_of="",
@@ -88,18 +92,18 @@ def first_entry(machine: Machine, last_hlc: HLC, genesis: Genesis, now_us: int) 
         state_post_hash=post_hash,
         prev_record_hash=held.wal_head,
     )
-    done = step(held, record, after, hashes, machine.registry.setting("redactions"))
+    done = build_applied_transition(held, record, after, hashes, machine.registry.setting("redactions"))
     return Applied(
         position=position,
-        rows=tuple(state.rows_changed(held, done.project)),
+        rows=tuple(state.iter_changed_rows(held, done.project)),
         ledger=((CLUSTER, key, done.ledger_entry),),
         records=((record, done.record_bytes),),
         decisions=((done.decision, done.decision_bytes),),
     )
 
 
-def _identities(regions: ClusterRegions, genesis: Genesis) -> Iterator[tuple[str, Identity]]:
-    """The identities that change, by principal."""
+def _iter_changed_identities(regions: ClusterRegions, genesis: Genesis) -> Iterator[tuple[str, Identity]]:
+    """Yield the principal and the new identity of each revoked node key and of each key in the genesis."""
     for principal, identity in regions.identities.entries.entries():
         if "node" in identity.roles:
             yield principal, msgspec.structs.replace(identity, revoked=True)

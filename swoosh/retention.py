@@ -1,7 +1,8 @@
-"""What the state says about retention: the policy in force, and what has left the nodes.
+"""Reads from the state which retention policy applies, and which records have been removed.
 
-Nothing leaves because time has passed. The leader proposes each removal as a step (regions/retention.py), so all nodes
-remove the same records at the same log entry. ``@cluster`` never loses a record, since receipts need its certificates.
+Nothing is removed merely because time has passed. The leader proposes each removal as a transition
+(regions/retention.py), so all nodes remove the same records at the same log entry. ``@cluster`` never loses a record,
+since receipts need its certificates.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ from swoosh.state import ClusterRegions, Erasure, Project, ProjectRegions, Regio
 KEEP_EVERYTHING = RetentionPolicy()
 
 
-class Removal(NamedTuple):
-    """The records of a project that one log entry removes: those after number ``after``, up to number ``upto``."""
+class RecordRemoval(NamedTuple):
+    """Identifies the records of a project that one log entry removes: those after the sequence number ``after``, up
+    to ``upto``.
+    """
 
     project: str
     after: int
@@ -22,25 +25,25 @@ class Removal(NamedTuple):
     is_erasure: bool
 
 
-def policy_of(cluster: ClusterRegions, regions: ProjectRegions) -> RetentionPolicy:
-    """The policy in force for a project: its own, else that of the cluster."""
+def get_retention_policy(cluster: ClusterRegions, regions: ProjectRegions) -> RetentionPolicy:
+    """Return the project's own retention policy, or else that of the cluster."""
     return regions.retention.policy or cluster.settings.retention or KEEP_EVERYTHING
 
 
-def removed_of(regions: Regions) -> RemovedRecords | None:
-    """Up to where the records are removed; None while all are there."""
+def get_removed_records(regions: Regions) -> RemovedRecords | None:
+    """Return how far the project's records have been removed, or None if all are still there."""
     return regions.retention.removed or None if isinstance(regions, ProjectRegions) else None
 
 
-def erasure_of(regions: Regions) -> Erasure | None:
-    """Who erased the project last, and when; None if nobody has."""
+def get_last_erasure(regions: Regions) -> Erasure | None:
+    """Return who last erased the project and when, or None if nobody has."""
     return regions.retention.erasure or None if isinstance(regions, ProjectRegions) else None
 
 
-def removal_between(before: Project | None, after: Project) -> Removal | None:
-    """The records that were removed between two states of a project, if any were."""
-    now = removed_of(after.regions)
-    then = None if before is None else removed_of(before.regions)
+def find_removal_between(before: Project | None, after: Project) -> RecordRemoval | None:
+    """Return the range of records that were removed between two states of a project, or None if there are none."""
+    now = get_removed_records(after.regions)
+    then = None if before is None else get_removed_records(before.regions)
     if now is None or now == then:
         return None
-    return Removal(after.id, then.seq if then else 0, now.seq, erasure_of(after.regions) is not None)
+    return RecordRemoval(after.id, then.seq if then else 0, now.seq, get_last_erasure(after.regions) is not None)

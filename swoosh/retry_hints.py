@@ -1,4 +1,4 @@
-"""How long a refused caller should wait: until a window opens, or for longer when the tide's pressure is high.
+"""Computes how long a refused caller should wait: until a window opens, or longer when the tide's pressure is high.
 
 These are hints for callers. No guard reads them, so they never decide what is valid (Brief §6).
 """
@@ -6,31 +6,31 @@ These are hints for callers. No guard reads them, so they never decide what is v
 from __future__ import annotations
 
 from swoosh import windows
-from swoosh.facts import Known
+from swoosh.facts import StoredFact
 
 _BEAT_PHASES = ("plan", "execute", "review")
 _MS_PER_BEAT_AT_1_MBPM = 60_000 * 1_000
-_WITHOUT_BEATS_MS = 10_000
-"""The estimate while no beat has ever arrived."""
+_WAIT_WITHOUT_BEATS_MS = 10_000
+"""This is the estimated wait if no beat has ever arrived."""
 
 
-def until_open_ms(window_class: str, active: str, board: windows.Board, now_ms: int) -> int | None:
+def compute_ms_until_open(window_class: str, active: str, board: windows.Board, now_ms: int) -> int | None:
     """Return the time until transitions of a class are allowed: 0 if they are now, and None if waiting does not help.
 
     ``active`` is the window of the project's last work. The time is exact for tides, and an estimate for beats.
     """
-    source, current = board.setting("window_source"), windows.current(board, now_ms)
+    source, current = board.setting("window_source"), windows.find_current_window(board, now_ms)
     if window_class == "reverb" and not active:
         return None
     named = active if window_class == "reverb" else current.id if current else "any"
     if windows.verdict(window_class, named, active, board, now_ms).ok:
         return 0
     if source == "tidal":
-        return windows.opens_in_ms(board.setting("tidal_schedule"), window_class, now_ms)
-    return _until_beat_phase_ms(window_class == "review", board.fact("beat", windows.BEAT_SUBJECT), now_ms)
+        return windows.compute_ms_until_tide_opens(board.setting("tidal_schedule"), window_class, now_ms)
+    return _estimate_ms_until_beat_phase(window_class == "review", board.fact("beat", windows.BEAT_SUBJECT), now_ms)
 
 
-def until_next_window_ms(board: windows.Board, now_ms: int) -> int | None:
+def compute_ms_until_next_window(board: windows.Board, now_ms: int) -> int | None:
     """Return the time until another window begins, or None if callers choose the windows.
 
     A frame does not say when its bar ends, so for beats this is the time until the next beat.
@@ -40,12 +40,12 @@ def until_next_window_ms(board: windows.Board, now_ms: int) -> int | None:
             schedule = board.setting("tidal_schedule")
             return int(schedule["period_ms"] - (now_ms - schedule["origin_ms"]) % schedule["period_ms"])
         case "backbeat":
-            return _until_beat_phase_ms(False, board.fact("beat", windows.BEAT_SUBJECT), now_ms)
+            return _estimate_ms_until_beat_phase(False, board.fact("beat", windows.BEAT_SUBJECT), now_ms)
         case _:
             return None
 
 
-def pressure_percent(board: windows.Board, now_ms: int) -> int:
+def compute_pressure_percent(board: windows.Board, now_ms: int) -> int:
     """Return the percentage by which waits are longer now.
 
     It rises evenly from 0 at the start of a tide to the schedule's amplitude in its middle, and falls again.
@@ -58,10 +58,10 @@ def pressure_percent(board: windows.Board, now_ms: int) -> int:
     return int(schedule["amplitude"] * 2 * min(offset, period - offset) // period)
 
 
-def _until_beat_phase_ms(wants_review: bool, frame: Known | None, now_ms: int) -> int:
+def _estimate_ms_until_beat_phase(wants_review: bool, frame: StoredFact | None, now_ms: int) -> int:
     """Estimate when the phase review begins, or else the next beat. A beat has three phases of equal length."""
     if frame is None or frame.body["tempo_mbpm"] <= 0:
-        return _WITHOUT_BEATS_MS
+        return _WAIT_WITHOUT_BEATS_MS
     phase_ms: int = _MS_PER_BEAT_AT_1_MBPM // frame.body["tempo_mbpm"] // len(_BEAT_PHASES)
     phase, left_ms = frame.body["phase"], frame.body["deadline_at"] - now_ms
     if left_ms <= 0 or phase not in _BEAT_PHASES:  # the next frame is late, and may arrive at any moment

@@ -1,8 +1,8 @@
-"""Settings: the values an operator can change for the reducer, as replicated data.
+"""Defines the settings, which are the replicated values that an operator can change for the reducer.
 
-The command SETTING_SET changes a setting, so it changes at the same log position on every node. The table below lists
-all settings. Limits (limits.py) are fixed parts of the statechart. docs/reference/settings.md is generated from this
-table.
+The transition SETTING_SET changes a setting, so it changes at the same log position on every node. The table below
+lists all settings, and docs/reference/settings.md is generated from it. Limits (limits.py) are fixed parts of the
+statechart instead.
 """
 
 from __future__ import annotations
@@ -17,12 +17,13 @@ DAY_MS = 24 * 3600 * 1000
 WINDOW_CLASSES = ("plan", "work", "review", "reverb")
 REVIEW_REQUIRED, REVIEW_OPTIONAL = "required", "optional"
 TASKS_IN_PLAN, TASKS_ON_BOARD = "plan", "board"
-AMPLITUDE_MAX = 1_000
-_AMPLITUDE_SINCE = 7
+TIDE_AMPLITUDE_PERCENT_MAX = 1_000
+_AMPLITUDE_SINCE_VERSION = 7
 
 
 class Setting(NamedTuple):
-    """One row: the default, its unit, its meaning, and a check that says what is wrong with a value (or None).
+    """Describes one setting: its default, unit and meaning, and a check that says what is wrong with a value, or
+    returns None.
 
     ``since`` is the first version of the statechart that has the setting. Nodes that know only an earlier one refuse
     it, so all nodes must refuse it until that version is active.
@@ -35,7 +36,7 @@ class Setting(NamedTuple):
     since: int = 1
 
 
-def _whole(low: int, high: int) -> Callable[[Any], str | None]:
+def _build_integer_check(low: int, high: int) -> Callable[[Any], str | None]:
     def check(value: Any) -> str | None:
         fits = isinstance(value, int) and not isinstance(value, bool) and low <= value <= high
         return None if fits else f"an integer from {low} to {high}"
@@ -43,18 +44,20 @@ def _whole(low: int, high: int) -> Callable[[Any], str | None]:
     return check
 
 
-def _one_of(*choices: Any) -> Callable[[Any], str | None]:
+def _build_choice_check(*choices: Any) -> Callable[[Any], str | None]:
     named = ", ".join(canonical.encode(choice).decode() for choice in choices)  # as SETTING_SET takes them
     return lambda value: None if value in choices and type(value) in {type(c) for c in choices} else f"one of {named}"
 
 
-def _texts(value: Any) -> str | None:
+def _check_text_list(value: Any) -> str | None:
     fits = isinstance(value, list | tuple) and len(value) <= 64 and all(isinstance(item, str) for item in value)
     return None if fits else "a list of at most 64 texts"
 
 
 def tidal_schedule(period_ms: int) -> dict[str, Any]:
-    """The standard tide: the first two thirds of a period plan and work, the last third reviews.
+    """Build the standard tidal schedule.
+
+    Plan and work are open in the first two thirds of a period, and review in the last third.
 
     Reverb is open in the first two thirds, so that work reviewed in one period is delivered in the next.
     """
@@ -64,87 +67,103 @@ def tidal_schedule(period_ms: int) -> dict[str, Any]:
     return {"origin_ms": 0, "period_ms": period_ms, "phases": phases}
 
 
-def _schedule(value: Any) -> str | None:
+def _check_tidal_schedule(value: Any) -> str | None:
     form = "{origin_ms, period_ms, phases: [{class, from_ms, to_ms}]} with 0 <= from_ms < to_ms <= period_ms"
     if not isinstance(value, Mapping) or set(value) - {"amplitude"} != {"origin_ms", "period_ms", "phases"}:
         return form
-    if wrong := _whole(0, AMPLITUDE_MAX)(value.get("amplitude", 0)):
+    if wrong := _build_integer_check(0, TIDE_AMPLITUDE_PERCENT_MAX)(value.get("amplitude", 0)):
         return f"a schedule whose amplitude is {wrong}: the percentage by which waits are longer at high tide"
     period, phases = value["period_ms"], value["phases"]
-    if _whole(0, 2**52)(value["origin_ms"]) or _whole(100, 366 * DAY_MS)(period):
+    if _build_integer_check(0, 2**52)(value["origin_ms"]) or _build_integer_check(100, 366 * DAY_MS)(period):
         return form
     if not isinstance(phases, list | tuple) or not 1 <= len(phases) <= 64:
         return form
     for phase in phases:
         if not isinstance(phase, Mapping) or set(phase) != {"class", "from_ms", "to_ms"}:
             return form
-        if phase["class"] not in WINDOW_CLASSES or _whole(0, period)(phase["from_ms"]):
+        if phase["class"] not in WINDOW_CLASSES or _build_integer_check(0, period)(phase["from_ms"]):
             return form
-        if _whole(0, period)(phase["to_ms"]) or phase["from_ms"] >= phase["to_ms"]:
+        if _build_integer_check(0, period)(phase["to_ms"]) or phase["from_ms"] >= phase["to_ms"]:
             return form
     return None
 
 
 SETTINGS: dict[str, Setting] = {
     "max_skew_ms": Setting(
-        500, "ms", "how far a proposal's HLC or a fact may be ahead of the cluster's clock", _whole(1, 60_000)
+        500,
+        "ms",
+        "how far a proposal's HLC or a fact may be ahead of the cluster's clock",
+        _build_integer_check(1, 60_000),
     ),
     "window_source": Setting(
         "tidal",
         "",
         "what decides which window is open: backbeat, tidal or always_open",
-        _one_of("backbeat", "tidal", "always_open"),
+        _build_choice_check("backbeat", "tidal", "always_open"),
     ),
     "tidal_schedule": Setting(
         tidal_schedule(60_000),
         "",
         "the repeating schedule of windows, used when window_source is tidal; its optional amplitude is the percentage "
         "by which Retry-After is longer in the middle of the period",
-        _schedule,
+        _check_tidal_schedule,
     ),
     "beat_stale_after_beats": Setting(
-        2, "beats", "without a BACKBEAT frame for this long, the current window is unknown", _whole(1, 100)
+        2,
+        "beats",
+        "without a BACKBEAT frame for this long, the current window is unknown",
+        _build_integer_check(1, 100),
     ),
     "license_grace_ms": Setting(
-        DAY_MS, "ms", "how long a project goes on after its license ends", _whole(0, 90 * DAY_MS)
+        DAY_MS, "ms", "how long a project goes on after its license ends", _build_integer_check(0, 90 * DAY_MS)
     ),
     **{  # the usual limit of facts; other limits follow
         f"{kind}_age_ms": Setting(
-            10 * 60_000, "ms", f"greatest age at which {kind} facts are accepted", _whole(1, DAY_MS)
+            10 * 60_000, "ms", f"greatest age at which {kind} facts are accepted", _build_integer_check(1, DAY_MS)
         )
         for kind in KINDS
     },
-    "license_age_ms": Setting(DAY_MS, "ms", "greatest age at which a license fact is accepted", _whole(1, 90 * DAY_MS)),
+    "license_age_ms": Setting(
+        DAY_MS, "ms", "greatest age at which a license fact is accepted", _build_integer_check(1, 90 * DAY_MS)
+    ),
     "bar_report_age_ms": Setting(
-        DAY_MS, "ms", "greatest age at which a bar report is accepted", _whole(1, 90 * DAY_MS)
+        DAY_MS, "ms", "greatest age at which a bar report is accepted", _build_integer_check(1, 90 * DAY_MS)
     ),
     "policy_age_ms": Setting(
-        30 * DAY_MS, "ms", "greatest age at which a policy fact is accepted", _whole(1, 365 * DAY_MS)
+        30 * DAY_MS, "ms", "greatest age at which a policy fact is accepted", _build_integer_check(1, 365 * DAY_MS)
     ),
     "finding_age_ms": Setting(
-        DAY_MS, "ms", "greatest age at which a policy finding is accepted", _whole(1, 365 * DAY_MS)
+        DAY_MS, "ms", "greatest age at which a policy finding is accepted", _build_integer_check(1, 365 * DAY_MS)
     ),
     "tool_age_ms": Setting(
         10 * 60_000,
         "ms",
         "greatest age at which a tool probe is accepted, and from which guards ignore it",
-        _whole(1, DAY_MS),
+        _build_integer_check(1, DAY_MS),
     ),
     "tool_age_beats": Setting(
-        10, "beats", "age from which guards ignore a tool probe while BACKBEAT frames arrive", _whole(1, 10_000)
+        10,
+        "beats",
+        "age from which guards ignore a tool probe while BACKBEAT frames arrive",
+        _build_integer_check(1, 10_000),
     ),
     "tool_dwell_ms": Setting(
-        15_000, "ms", "how long a tool must give the same answers before it counts as reachable", _whole(0, 60 * 60_000)
+        15_000,
+        "ms",
+        "how long a tool must give the same answers before it counts as reachable",
+        _build_integer_check(0, 60 * 60_000),
     ),
-    "project_quota_units": Setting(1_000, "units", "capacity that one project may use at most", _whole(1, 2**31)),
+    "project_quota_units": Setting(
+        1_000, "units", "capacity that one project may use at most", _build_integer_check(1, 2**31)
+    ),
     "approval_threshold": Setting(
-        0, "members", "approvals or rejections that decide a task; 0 means a majority", _whole(0, 64)
+        0, "members", "approvals or rejections that decide a task; 0 means a majority", _build_integer_check(0, 64)
     ),
     "council_review": Setting(
         REVIEW_REQUIRED,
         "",
         "required: a council's tasks need approvals; optional: as in WHOOSH, they pass unless somebody rejects them",
-        _one_of(REVIEW_REQUIRED, REVIEW_OPTIONAL),
+        _build_choice_check(REVIEW_REQUIRED, REVIEW_OPTIONAL),
         since=7,
     ),
     "council_tasks": Setting(
@@ -152,33 +171,33 @@ SETTINGS: dict[str, Setting] = {
         "",
         "where new councils have their tasks; plan: in their plans, as WHOOSH's agents need; board: on the board, "
         "where coding agents work",
-        _one_of(TASKS_IN_PLAN, TASKS_ON_BOARD),
+        _build_choice_check(TASKS_IN_PLAN, TASKS_ON_BOARD),
         since=7,
     ),
     "auto_rejoin": Setting(
         False,
         "",
         "whether the leader may accept a node with a new store by itself (MEMBER_REJOINED)",
-        _one_of(True, False),
+        _build_choice_check(True, False),
     ),
     "redactions": Setting(
-        (), "", "paths in Decision Records that are replaced by [REDACTED], such as guards.*.reasons", _texts
+        (), "", "paths in Decision Records that are replaced by [REDACTED], such as guards.*.reasons", _check_text_list
     ),
     "evidence_grammar": Setting(
         "lenient",
         "",
         "the UCXL grammar that evidence must follow: lenient, go or rust",
-        _one_of("lenient", "go", "rust"),
+        _build_choice_check("lenient", "go", "rust"),
     ),
 }
 
 
-def lookup(values: Mapping[str, Any], name: str) -> Any:
-    """The current value: the one that was set, else the default. ``name`` must be in the table."""
+def get_setting_value(values: Mapping[str, Any], name: str) -> Any:
+    """Return the value that was set for a setting, or else its default. ``name`` must be in ``SETTINGS``."""
     return values.get(name, SETTINGS[name].default)
 
 
-def fault(name: str, value: Any, chart_version: int | None = None) -> str | None:
+def explain_invalid_setting(name: str, value: Any, chart_version: int | None = None) -> str | None:
     """Say why a value is refused under a version of the statechart, by default the newest. Return None if it fits."""
     setting = SETTINGS.get(name)
     if setting is None:
@@ -188,7 +207,7 @@ def fault(name: str, value: Any, chart_version: int | None = None) -> str | None
         return f"{name} must be {wrong}"
     what, since = name, setting.since
     if name == "tidal_schedule" and "amplitude" in value:
-        what, since = "an amplitude", _AMPLITUDE_SINCE
+        what, since = "an amplitude", _AMPLITUDE_SINCE_VERSION
     if chart_version is not None and chart_version < since:
         return f"{what} needs statechart {since}; upgrade all nodes, and then run `swoosh upgrade activate`"
     return None

@@ -1,9 +1,9 @@
-"""Ed25519 signatures over domain-separated canonical bytes: defines the signed bytes and verifies them.
+"""Defines the bytes that Ed25519 signatures cover, which are canonical and domain-separated, and verifies signatures.
 
 A signature covers the object *as sent* together with the ``cluster_id``, so it is valid neither in another cluster nor
-for another kind of message. Verification is done by libsodium (PyNaCl), which refuses small-order and non-canonical
-keys; other libraries accept some of those, so all checks must use this function. The reducer never verifies: signatures
-are checked once, before the log, and the entry carries the result.
+for another kind of message. Verification uses libsodium (PyNaCl), which refuses small-order and non-canonical keys.
+Other libraries accept some of those, so all checks must use this module. The reducer never verifies: signatures are
+checked once, before the log, and the entry carries the result.
 """
 
 from __future__ import annotations
@@ -17,39 +17,43 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 from swoosh import canonical
-from swoosh.hashing import preimage
+from swoosh.hashing import build_typed_preimage
 
 SIGNATURE_BYTES = 64
 
 
 class Signer(Protocol):
-    """A private key: ``cryptography``'s Ed25519PrivateKey is one."""
+    """Signs bytes with a private key, as ``cryptography``'s Ed25519PrivateKey does."""
 
     def sign(self, data: bytes, /) -> bytes: ...
 
 
 def proposal_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
-    """Bytes a proposal's signature covers: the object as sent, without ``signature``, plus ``cluster_id``."""
-    return _signed_object("proposal", sent, cluster_id)
+    """Build the bytes that a proposal's signature covers: the object as sent, without ``signature``, plus
+    ``cluster_id``.
+    """
+    return _build_object_preimage("proposal", sent, cluster_id)
 
 
-def fact_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
-    """Bytes a fact's signature covers."""
-    return _signed_object("fact", sent, cluster_id)
+def build_fact_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
+    """Build the bytes that a fact's signature covers."""
+    return _build_object_preimage("fact", sent, cluster_id)
 
 
-def order_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
-    """Bytes the signature of an admin's order to one node covers."""
-    return _signed_object("order", sent, cluster_id)
+def build_order_preimage(sent: Mapping[str, Any], cluster_id: str) -> bytes:
+    """Build the bytes that are signed for an admin's order to one node."""
+    return _build_object_preimage("order", sent, cluster_id)
 
 
-def batch_preimage(proposals: list[Any], cluster_id: str) -> bytes:
-    """Bytes the one signature of a batch covers."""
-    return preimage("batch", canonical.encode({"cluster_id": cluster_id, "proposals": proposals}))
+def build_batch_preimage(proposals: list[Any], cluster_id: str) -> bytes:
+    """Build the bytes that the single signature of a batch covers."""
+    return build_typed_preimage("batch", canonical.encode({"cluster_id": cluster_id, "proposals": proposals}))
 
 
 def vote_preimage(cluster_id: str, project: str, election: int, member_set_hash: str, vote: str) -> bytes:
-    """Bytes the signature of an elector's vote covers. ``vote`` is ``approve``, ``eject:<role>`` or ``reelect``."""
+    """Build the bytes that are signed for an elector's vote. ``vote`` is ``approve``, ``eject:<role>`` or
+    ``reelect``.
+    """
     ballot = {
         "cluster_id": cluster_id,
         "project": project,
@@ -57,17 +61,20 @@ def vote_preimage(cluster_id: str, project: str, election: int, member_set_hash:
         "member_set_hash": member_set_hash,
         "vote": vote,
     }
-    return preimage("vote", canonical.encode(ballot))
+    return build_typed_preimage("vote", canonical.encode(ballot))
 
 
 def sign(key: Signer, data: bytes) -> str:
-    """base64url, unpadded, of the Ed25519 signature of ``data``."""
+    """Sign ``data`` with Ed25519, and return the signature as unpadded base64url."""
     return base64.urlsafe_b64encode(key.sign(data)).rstrip(b"=").decode()
 
 
 def verify(public_key: bytes, data: bytes, signature: str) -> bool:
-    """Whether ``signature`` (base64url or base64, padded or not) is this key's over ``data``."""
-    raw = _decode(signature)
+    """Return whether ``signature`` is this key's signature of ``data``.
+
+    It may be base64url or base64, with or without padding.
+    """
+    raw = _decode_signature(signature)
     if raw is None:
         return False
     try:
@@ -77,13 +84,13 @@ def verify(public_key: bytes, data: bytes, signature: str) -> bool:
     return True
 
 
-def _signed_object(kind: str, sent: Mapping[str, Any], cluster_id: str) -> bytes:
+def _build_object_preimage(kind: str, sent: Mapping[str, Any], cluster_id: str) -> bytes:
     body = {name: value for name, value in sent.items() if name != "signature"}
     body["cluster_id"] = cluster_id
-    return preimage(kind, canonical.encode(body))
+    return build_typed_preimage(kind, canonical.encode(body))
 
 
-def _decode(signature: str) -> bytes | None:
+def _decode_signature(signature: str) -> bytes | None:
     text = signature.rstrip("=").replace("-", "+").replace("_", "/")
     if not text.isascii():
         return None

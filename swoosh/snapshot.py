@@ -1,4 +1,4 @@
-"""The manifest of a snapshot: the log position of a stored state, and the hashes to check it with.
+"""Defines the manifest of a snapshot, which has the log position of a stored state and the hashes to verify it with.
 
 A snapshot is a complete store, and the manifest describes it (Brief §8: full state, ``lastAppliedIndex``,
 ``lastAppliedHLC``). Always call ``check`` before you use a snapshot: if the state's hash differs from the manifest, the
@@ -11,15 +11,17 @@ import msgspec
 from msgspec import field
 
 from swoosh import canonical
-from swoosh.errors import UNREADABLE, Corrupt
-from swoosh.hlc import HLC, ZERO
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.hlc import HLC, ZERO_HLC
 from swoosh.machine import Machine
 
-FORMAT = 1
+MANIFEST_FORMAT_VERSION = 1
 
 
-class Manifest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """``stamp`` is the newest leader stamp in microseconds; the HLC is the greatest that any project has applied.
+class SnapshotManifest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Describes a snapshot's log position and hashes.
+
+    ``stamp`` is the newest leader time stamp in microseconds, and the HLC is the greatest that any project has applied.
 
     It does not name the node that made it, so all nodes write the same bytes for one log position.
     """
@@ -30,12 +32,15 @@ class Manifest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     stamp: int
     cluster_hash: str
     chart_hash: str
-    format: int = FORMAT
+    format: int = MANIFEST_FORMAT_VERSION
 
 
-def describe(machine: Machine, last_hlc: HLC) -> Manifest:
-    """The manifest of a machine's current state. ``last_hlc`` is the greatest HLC applied, which its store keeps."""
-    return Manifest(
+def build_manifest(machine: Machine, last_hlc: HLC) -> SnapshotManifest:
+    """Build the manifest of a machine's current state.
+
+    ``last_hlc`` is the greatest HLC applied, which the machine's store keeps.
+    """
+    return SnapshotManifest(
         last_applied_index=machine.position.index,
         term=machine.position.term,
         last_applied_hlc=str(last_hlc),
@@ -45,40 +50,43 @@ def describe(machine: Machine, last_hlc: HLC) -> Manifest:
     )
 
 
-def encode(manifest: Manifest) -> bytes:
-    """Canonical bytes: what is stored and hashed."""
+def encode(manifest: SnapshotManifest) -> bytes:
+    """Encode a manifest as the canonical bytes that are stored and hashed."""
     return canonical.encode(manifest)
 
 
-def decode(data: bytes) -> Manifest:
-    """The manifest of stored bytes.
+def decode_manifest(data: bytes) -> SnapshotManifest:
+    """Decode a manifest from stored bytes.
 
     Raises:
-        Corrupt: not a manifest, or one of a format this build does not read.
+        CorruptDataError: the bytes are not a manifest, or have a format that this build cannot read.
     """
     try:
-        manifest = msgspec.json.decode(data, type=Manifest)
-    except UNREADABLE as error:
-        raise Corrupt(f"snapshot manifest does not decode: {error}") from None
-    if manifest.format != FORMAT:
-        raise Corrupt(f"snapshot of format {manifest.format}; this build reads format {FORMAT}")
+        manifest = msgspec.json.decode(data, type=SnapshotManifest)
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"snapshot manifest does not decode: {error}") from None
+    if manifest.format != MANIFEST_FORMAT_VERSION:
+        raise CorruptDataError(
+            f"snapshot of format {manifest.format}; this build reads format {MANIFEST_FORMAT_VERSION}"
+        )
     return manifest
 
 
-def check(manifest: Manifest, machine: Machine) -> None:
+def check(manifest: SnapshotManifest, machine: Machine) -> None:
     """Check that a state matches its manifest. Loads every project, so that each is verified.
 
     Raises:
-        Corrupt: a project does not hash to its head, or a member of the manifest differs; the text names them all.
+        CorruptDataError: a project does not hash to its head, or a member of the manifest differs; the text names them
+            all.
     """
-    found = describe(machine, _last_hlc(machine))
+    found = build_manifest(machine, _find_greatest_hlc(machine))
     claimed, actual = msgspec.to_builtins(manifest), msgspec.to_builtins(found)
     differing = [f"{name} is {actual[name]}, the manifest says {claimed[name]}" for name in claimed
                  if claimed[name] != actual[name]]  # fmt: skip
     if differing:
-        raise Corrupt("snapshot: " + "; ".join(differing))
+        raise CorruptDataError("snapshot: " + "; ".join(differing))
 
 
-def _last_hlc(machine: Machine) -> HLC:
+def _find_greatest_hlc(machine: Machine) -> HLC:
     held = (machine.project(project_id) for project_id in machine.project_ids())
-    return max((HLC.parse(project.regions.hlc_last.hlc) for project in held if project is not None), default=ZERO)
+    return max((HLC.parse(project.regions.hlc_last.hlc) for project in held if project is not None), default=ZERO_HLC)

@@ -1,8 +1,9 @@
-"""Signed statements for receipts: "I submit this commit", "this is my verdict on it", "this key has these roles".
+"""Defines the signed statements for receipts: "I submit this commit", "this is my verdict on it", "this key has these
+roles".
 
 A proposal's own signature covers the free text that agents write, so it cannot be checked without that text. A
-statement has only its hash. The SDK sends the statement's signature with the step, the board keeps it, and the merger
-copies it into the merge commit, where anybody can verify it. The reducer does not verify it.
+statement has only the hash of the text. The SDK sends the statement's signature with the proposal, the board keeps it,
+and the merger copies it into the merge commit, where anybody can verify it. The reducer does not verify it.
 
 A statement names no cluster, so it stays valid when a cluster is restored from a backup. Signatures are written in hex,
 which no rule for secrets mistakes for a token.
@@ -15,39 +16,41 @@ import unicodedata
 from collections.abc import Iterable
 
 from swoosh import canonical, principal, signing
-from swoosh.hashing import digest, is_hex, preimage
+from swoosh.hashing import build_typed_preimage, digest, is_hex
 
 
-def submission(project: str, task: str, commit: str) -> bytes:
-    """The bytes that whoever submits a commit signs."""
-    return preimage("task-submission", canonical.encode({"project": project, "task": task, "commit": commit}))
+def build_submission_statement(project: str, task: str, commit: str) -> bytes:
+    """Build the bytes that an agent signs when it submits a commit."""
+    return build_typed_preimage(
+        "task-submission", canonical.encode({"project": project, "task": task, "commit": commit})
+    )
 
 
 def verdict(project: str, task: str, commit: str, verdict: str, reason_hash: str) -> bytes:
-    """The bytes that whoever approves or rejects a commit signs."""
+    """Build the bytes that a reviewer signs to approve or reject a commit."""
     members = {"project": project, "task": task, "commit": commit, "verdict": verdict, "reason": reason_hash}
-    return preimage("task-verdict", canonical.encode(members))
+    return build_typed_preimage("task-verdict", canonical.encode(members))
 
 
-def identity(key: str, name: str, roles: Iterable[str], projects: Iterable[str]) -> bytes:
-    """The bytes that an admin signs to certify the name, roles and projects of the principal ``key``."""
+def build_identity_statement(key: str, name: str, roles: Iterable[str], projects: Iterable[str]) -> bytes:
+    """Build the bytes that an admin signs to certify the name, roles and projects of the principal ``key``."""
     members = {"key": key, "name": unicodedata.normalize("NFC", name), "roles": sorted(roles)}
-    return preimage("identity", canonical.encode({**members, "projects": sorted(projects)}))
+    return build_typed_preimage("identity", canonical.encode({**members, "projects": sorted(projects)}))
 
 
-def text_hash(text: str) -> str:
-    """The hash that stands for free text. It is that of the composed form (NFC), in which the SDK sends all text."""
+def hash_free_text(text: str) -> str:
+    """Hash free text for use in a statement. The text is first converted to NFC, in which the SDK sends all text."""
     return digest("text", unicodedata.normalize("NFC", text))
 
 
 def sign(key: signing.Signer, statement: bytes) -> str:
-    """The signature, as 128 hex digits."""
+    """Sign a statement, and return the signature as 128 hex digits."""
     return key.sign(statement).hex()
 
 
 def verify(signer: str, statement: bytes, signature: str) -> bool:
-    """Whether the principal ``signer`` has signed this statement."""
-    key = principal.key_of(signer)
+    """Return whether the principal ``signer`` has signed this statement."""
+    key = principal.parse_public_key(signer)
     if key is None or not is_hex(signature, 2 * signing.SIGNATURE_BYTES):
         return False
     return signing.verify(key, statement, base64.b64encode(bytes.fromhex(signature)).decode())

@@ -1,7 +1,7 @@
-"""SubmissionRecord: the record of a submission for SLURP, made from its WAL record and the state after it.
+"""Derives the record of a submission to SLURP from its WAL record and the state after it.
 
-It never holds content: artifacts are listed by hash and address. Every replica holds identical bytes, and the id is the
-hash of the record without it, as with Decision Records.
+The record never holds content: artifacts are listed by hash and address. Every replica holds identical bytes. As with
+Decision Records, the id is the hash of the record without the id.
 """
 
 from __future__ import annotations
@@ -11,19 +11,19 @@ from typing import Any
 import msgspec
 
 from swoosh import canonical, decision
-from swoosh.errors import UNREADABLE, Corrupt
-from swoosh.hashing import PREFIX, digest, digest_hex
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest, digest
 from swoosh.state import Project, ProjectRegions
 from swoosh.wal import WalRecord
 
-SCHEMA = "swoosh.submission.v1"
-SUBMITTED = "EXECUTION_SUBMITTED"
-SUBMITTING = (SUBMITTED, "CYCLE_SUBMITTED")
+SUBMISSION_RECORD_SCHEMA = "swoosh.submission.v1"
+SUBMITTED_TRANSITION = "EXECUTION_SUBMITTED"
+SUBMITTING = (SUBMITTED_TRANSITION, "CYCLE_SUBMITTED")
 """The transitions that have a submission record."""
 
 
 class Artifact(msgspec.Struct, frozen=True):
-    """One artifact of a submission."""
+    """Identifies one artifact of a submission by its address and its hash."""
 
     ucxl_address: str
     content_hash: str
@@ -61,15 +61,18 @@ class SubmissionRecord(msgspec.Struct, frozen=True):
     delivered: tuple[Delivered, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
-def derive(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | None:
-    """The submission that ``record`` accepted, from the state ``after`` it; None if it accepted something else."""
+def derive_submission_record(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | None:
+    """Derive the submission that a WAL record accepted, from the state ``after`` it.
+
+    Return None if the record is of another transition.
+    """
     if record.transition_name not in SUBMITTING or not isinstance(after.regions, ProjectRegions):
         return None
     submitted = after.regions.execution.submissions[-1]
-    artifacts = [Artifact(_artifact_address(record, each), each) for each in submitted.artifacts]
+    artifacts = [Artifact(_format_artifact_address(record, each), each) for each in submitted.artifacts]
     fields: dict[str, Any] = {
-        "schema": SCHEMA,
-        "ucxl_address": ucxl_address(record.project, record.seq),
+        "schema": SUBMISSION_RECORD_SCHEMA,
+        "ucxl_address": format_submission_address(record.project, record.seq),
         "project": record.project,
         "content_hash": digest("artifacts", submitted.artifacts),
         "plan_hash": submitted.plan_hash,
@@ -82,11 +85,13 @@ def derive(record: WalRecord, dr_id: str, after: Project) -> SubmissionRecord | 
     }
     if (plan := after.regions.execution.plan) and plan.board:
         fields["delivered"] = tuple(Delivered(*msgspec.structs.astuple(each)) for each in plan.board.delivered)
-    return SubmissionRecord(submission_id=PREFIX + digest_hex("submission", canonical.encode(fields)), **fields)
+    return SubmissionRecord(
+        submission_id=HASH_PREFIX + compute_hex_digest("submission", canonical.encode(fields)), **fields
+    )
 
 
 def encode(submission: SubmissionRecord) -> bytes:
-    """Canonical bytes: what is stored and delivered."""
+    """Encode a submission record as the canonical bytes that are stored and delivered."""
     return canonical.encode(submission)
 
 
@@ -94,29 +99,30 @@ def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
     """Check the stored submission of ``record``. Only a replay can check its content.
 
     Raises:
-        Corrupt: it is missing or should not exist, its id does not match its content, or it names another decision.
+        CorruptDataError: it is missing or should not exist, its id does not match its content, or it names another
+            decision.
     """
     if (data is not None) != (record.transition_name in SUBMITTING):
-        raise Corrupt(f"{record.transition_name} has {'no' if data is None else 'a'} submission record")
+        raise CorruptDataError(f"{record.transition_name} has {'no' if data is None else 'a'} submission record")
     if data is None:
         return
     try:
         held = msgspec.json.decode(data, type=SubmissionRecord)
-    except UNREADABLE as error:
-        raise Corrupt(f"submission record does not decode: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"submission record does not decode: {error}") from None
     fields = {name: value for name, value in msgspec.to_builtins(held).items() if name != "submission_id"}
-    found = PREFIX + digest_hex("submission", canonical.encode(fields))
+    found = HASH_PREFIX + compute_hex_digest("submission", canonical.encode(fields))
     if found != held.submission_id:
-        raise Corrupt(f"submission record: it says {held.submission_id} and hashes to {found}")
+        raise CorruptDataError(f"submission record: it says {held.submission_id} and hashes to {found}")
     if held.decision != dr_id:
-        raise Corrupt(f"submission record: it names decision {held.decision}, expected {dr_id}")
+        raise CorruptDataError(f"submission record: it names decision {held.decision}, expected {dr_id}")
 
 
-def ucxl_address(project: str, seq: int) -> str:
-    """The strict UCXL address of the submission accepted by a project's n-th record."""
-    return f"ucxl://swoosh:orchestrator@{decision.component(project)}:submission/*~{seq}/submission.json"
+def format_submission_address(project: str, seq: int) -> str:
+    """Format the strict UCXL address of the submission that the project's record number ``seq`` accepted."""
+    return f"ucxl://swoosh:orchestrator@{decision.to_ucxl_component(project)}:submission/*~{seq}/submission.json"
 
 
-def _artifact_address(record: WalRecord, content_hash: str) -> str:
-    artifacts = ucxl_address(record.project, record.seq).removesuffix("submission.json")
-    return f"{artifacts}artifacts/{content_hash.removeprefix(PREFIX)}"
+def _format_artifact_address(record: WalRecord, content_hash: str) -> str:
+    artifacts = format_submission_address(record.project, record.seq).removesuffix("submission.json")
+    return f"{artifacts}artifacts/{content_hash.removeprefix(HASH_PREFIX)}"

@@ -7,21 +7,23 @@ import unicodedata
 
 from swoosh.hashing import digest
 
-_ID_CHARS = 64
-_HASH_DIGITS = 8
+_TASK_ID_CHARS_MAX = 64
+_HASH_SUFFIX_DIGITS = 8
 
 
-def task_id(value: str) -> str:
-    """The id on a board for the title or the short name of a task."""
-    return name_of(value, _ID_CHARS)
+def derive_task_id(value: str) -> str:
+    """Derive a task's id on the board from its title or short name."""
+    return slugify(value, _TASK_ID_CHARS_MAX)
 
 
-def name_of(value: str, longest: int = _ID_CHARS + 1 + _HASH_DIGITS) -> str:
-    """Lower-case ASCII words joined by hyphens. If the text has none, or is too long, a few digits of its hash are
-    added."""
+def slugify(value: str, longest: int = _TASK_ID_CHARS_MAX + 1 + _HASH_SUFFIX_DIGITS) -> str:
+    """Convert the text to lower-case ASCII words joined by hyphens.
+
+    If it has no such words, or is too long, append a few digits of its hash.
+    """
     ascii_text = unicodedata.normalize("NFKD", value).encode("ascii", "ignore").decode().lower()
     name = "-".join(re.findall(r"[a-z0-9]+", ascii_text))
-    if name and len(name) <= _ID_CHARS:
+    if name and len(name) <= _TASK_ID_CHARS_MAX:
         return name
-    digits = digest("task", value).removeprefix("sha256-")[:_HASH_DIGITS]
-    return f"{name[: longest - 1 - _HASH_DIGITS].rstrip('-') or 'task'}-{digits}"
+    digits = digest("task", value).removeprefix("sha256-")[:_HASH_SUFFIX_DIGITS]
+    return f"{name[: longest - 1 - _HASH_SUFFIX_DIGITS].rstrip('-') or 'task'}-{digits}"

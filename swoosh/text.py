@@ -16,25 +16,28 @@ import unicodedata
 from collections import Counter
 from typing import Any
 
-_MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
-"""{byte order mark: the encoding that it announces}."""
-_ORDINARY = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-"""What Python does not call printable, though people write it, besides wide and narrow spaces."""
+_ENCODING_BY_BOM = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
+"""Maps each byte order mark to the encoding that it indicates."""
+_ALLOWED_NONPRINTABLE_CHARS = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
+"""Python does not consider these characters printable, but people write them, as they do wide and narrow spaces."""
 _TOO_DEEP, _TOO_LONG = "it is nested too deeply", "a number has too many digits"
-_TOML_PLACE = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
-_TOML_CAUSES = {
+_TOML_ERROR_PATTERN = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
+_TOML_ERROR_REWORDINGS = {
     "Cannot overwrite a value": "the key is there twice",
     "Invalid value": "this is no value; text needs quotes",
 }
 
 
-def decode(data: bytes) -> str:
-    """The text of a file, without its byte order mark. Line ends are left as they are.
+def decode_text_file(data: bytes) -> str:
+    """Decode a file's bytes to text, without its byte order mark. Line endings are left as they are.
 
     Raises:
-        ValueError: it is neither UTF-8 nor marked UTF-16; the text names the line and what to do.
+        ValueError: it is neither UTF-8 nor UTF-16 with a byte order mark. The message names the line, and says what to
+            do.
     """
-    mark, encoding = next(((mark, name) for mark, name in _MARKS.items() if data.startswith(mark)), (b"", "utf-8"))
+    mark, encoding = next(
+        ((mark, name) for mark, name in _ENCODING_BY_BOM.items() if data.startswith(mark)), (b"", "utf-8")
+    )
     try:
         text = data[len(mark) :].decode(encoding)
     except UnicodeDecodeError as error:
@@ -45,43 +48,45 @@ def decode(data: bytes) -> str:
     return text
 
 
-def legible(text: str) -> str:
-    """A text without characters that a terminal would obey, or that hide what it says."""
-    return "".join(each if _is_legible(each) else "\N{REPLACEMENT CHARACTER}" for each in text)
+def replace_unprintable(text: str) -> str:
+    """Replace the characters that a terminal would interpret as commands, or that could hide text."""
+    return "".join(each if _is_safe_to_print(each) else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 
-def _is_legible(character: str) -> bool:
-    return character.isprintable() or character in _ORDINARY or unicodedata.category(character) == "Zs"
+def _is_safe_to_print(character: str) -> bool:
+    return (
+        character.isprintable() or character in _ALLOWED_NONPRINTABLE_CHARS or unicodedata.category(character) == "Zs"
+    )
 
 
-def why(error: OSError | ValueError) -> str:
-    """Why a file cannot be read, without its name."""
+def describe_read_error(error: OSError | ValueError) -> str:
+    """Describe why a file cannot be read, without naming the file."""
     return (error.strerror or str(error)) if isinstance(error, OSError) else str(error)
 
 
 def parse_json(text: str) -> Any:
-    """The value of a JSON text.
+    """Parse a JSON text.
 
     Raises:
-        ValueError: it is no JSON, is nested too deeply, or has a field twice.
+        ValueError: it is not JSON, is nested too deeply, or has a duplicate field.
     """
     try:
-        return json.loads(text, object_pairs_hook=once, parse_int=_integer)
+        return json.loads(text, object_pairs_hook=reject_duplicate_fields, parse_int=_parse_json_integer)
     except json.JSONDecodeError as error:
-        raise ValueError(json_fault(error)) from None
+        raise ValueError(describe_json_error(error)) from None
     except RecursionError:
         raise ValueError(_TOO_DEEP) from None
 
 
-def _integer(text: str) -> int:
+def _parse_json_integer(text: str) -> int:
     try:
         return int(text)
     except ValueError:
         raise ValueError(_TOO_LONG) from None
 
 
-def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """An object of JSON from its fields. Raises ValueError if one is there twice."""
+def reject_duplicate_fields(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Build a dict from the fields of a JSON object. Raise ValueError if a field occurs twice."""
     found = dict(pairs)
     if len(found) != len(pairs):
         twice = next(name for name, times in Counter(name for name, _ in pairs).items() if times > 1)
@@ -89,8 +94,8 @@ def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-def json_fault(error: json.JSONDecodeError) -> str:
-    """What is wrong with a JSON text, and in which line."""
+def describe_json_error(error: json.JSONDecodeError) -> str:
+    """Describe a JSON syntax error, and the line that it is in."""
     text, comma = error.doc, error.doc.rfind(",", 0, error.pos + 1)
     if not text.strip():
         return "it is empty"
@@ -101,17 +106,17 @@ def json_fault(error: json.JSONDecodeError) -> str:
 
 
 def parse_toml(text: str) -> dict[str, Any]:
-    """The table of a TOML text.
+    """Parse a TOML text.
 
     Raises:
-        ValueError: it is no TOML, is nested too deeply, or has a key twice.
+        ValueError: it is not TOML, is nested too deeply, or has a duplicate key.
     """
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        found = _TOML_PLACE.fullmatch(str(error))
+        found = _TOML_ERROR_PATTERN.fullmatch(str(error))
         cause, line = found.groups() if found else (str(error), None)
-        raise ValueError(f"line {line or len(text.splitlines())}: {_TOML_CAUSES.get(cause, cause)}") from None
+        raise ValueError(f"line {line or len(text.splitlines())}: {_TOML_ERROR_REWORDINGS.get(cause, cause)}") from None
     except ValueError:
         raise ValueError(_TOO_LONG) from None
     except RecursionError:

@@ -1,6 +1,8 @@
-"""WalRecord: the record that every node makes of an accepted proposal (Brief §7), chained per project.
+"""Defines the WAL record that every node writes for an accepted proposal (Brief §7).
 
-The same entry, chart and state give the same bytes on every node. If a replay does not reproduce each record to the
+Each project's records form a hash chain.
+
+The same entry, chart and state give the same bytes on every node. If a replay does not reproduce each record byte for
 byte, the node has diverged from the others.
 """
 
@@ -9,16 +11,18 @@ from __future__ import annotations
 import msgspec
 
 from swoosh import canonical
-from swoosh.errors import UNREADABLE, Corrupt
-from swoosh.hashing import PREFIX, digest_hex
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest
 from swoosh.outcome import GuardOutcome
 
 
 class WalRecord(msgspec.Struct, frozen=True):
-    """One accepted transition. ``timestamp`` is the leader stamp in microseconds; ``seq`` counts per project from 1.
+    """Records one accepted transition.
 
-    ``decided_on`` is there if the proposal named a part of the project in place of HEAD: {its path: the hash named}.
-    ``logged_inputs`` has those inputs that the chart lists under ``logged``, unless they are empty.
+    ``timestamp`` is the leader's time stamp in microseconds, and ``seq`` counts per project from 1.
+
+    ``decided_on`` is present if the proposal named a part of the project instead of HEAD, and maps that part's path to
+    the hash that was named. ``logged_inputs`` has the non-empty inputs that the chart lists under ``logged``.
     """
 
     index: int
@@ -45,43 +49,43 @@ class WalRecord(msgspec.Struct, frozen=True):
 
 
 def encode(record: WalRecord) -> bytes:
-    """Canonical bytes: what is stored, exported and hashed."""
+    """Encode a WAL record as the canonical bytes that are stored, exported and hashed."""
     return canonical.encode(record)
 
 
-def decode(data: bytes) -> WalRecord:
-    """The record of stored bytes.
+def decode_wal_record(data: bytes) -> WalRecord:
+    """Decode a WAL record from stored bytes.
 
     Raises:
-        Corrupt: not a record.
+        CorruptDataError: the bytes are not a WAL record.
     """
     try:
         return msgspec.json.decode(data, type=WalRecord)
-    except UNREADABLE as error:
-        raise Corrupt(f"WAL record does not decode: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"WAL record does not decode: {error}") from None
 
 
-def record_hash(data: bytes) -> str:
-    """The address of a record's bytes: ``sha256-…``."""
-    return PREFIX + digest_hex("wal", data)
+def compute_record_hash(data: bytes) -> str:
+    """Compute the ``sha256-…`` hash that identifies an encoded WAL record."""
+    return HASH_PREFIX + compute_hex_digest("wal", data)
 
 
 def check_chain(records: list[bytes], *, prev_record_hash: str = "", state_pre_hash: str | None = None) -> None:
     """Check that a run of one project's records forms one chain.
 
     Raises:
-        Corrupt: naming the sequence number and the two hashes that differ.
+        CorruptDataError: naming the sequence number and the two hashes that differ.
     """
     previous, head = prev_record_hash, state_pre_hash
     for data in records:
-        record = decode(data)
+        record = decode_wal_record(data)
         if record.prev_record_hash != previous:
-            raise Corrupt(
+            raise CorruptDataError(
                 f"{record.project} seq {record.seq}: prev_record_hash {record.prev_record_hash}, "
                 f"but the record before it hashes to {previous}"
             )
         if head is not None and record.state_pre_hash != head:
-            raise Corrupt(
+            raise CorruptDataError(
                 f"{record.project} seq {record.seq}: state_pre_hash {record.state_pre_hash}, the chain stood at {head}"
             )
-        previous, head = record_hash(data), record.state_post_hash
+        previous, head = compute_record_hash(data), record.state_post_hash

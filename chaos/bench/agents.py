@@ -19,8 +19,8 @@ from chaos.bench import agents_measurements as measure
 from chaos.bench.agents_measurements import Costs, Pace, Throughput
 from chaos.bench.agents_project import BATCHED, SERIAL
 from chaos.output import append, markdown_table
-from cluster.chaos.faults import Teller
-from cluster.chaos.result import Ending
+from cluster.chaos.faults import ProgressPrinter
+from cluster.chaos.result import RunVerdict
 
 ROUNDS = 3
 POOLS = (5, 20, 100)
@@ -128,15 +128,15 @@ _ROWS: dict[str, Callable[[Path], Awaitable[list[Row]]]] = {
 NAMES = (*_ROWS, THROUGHPUT)
 
 
-async def conduct(names: Sequence[str], pools: Sequence[int], directory: Path) -> Ending:
+async def conduct(names: Sequence[str], pools: Sequence[int], directory: Path) -> RunVerdict:
     """Measure the rows with these names, and print the tables. ``pools`` are the numbers of agents for throughput.
 
     Raises:
-        Trouble: SWOOSH did not start, stopped merging, or merged the wrong work.
+        ExpectationFailed: SWOOSH did not start, stopped merging, or merged the wrong work.
     """
-    rows, comparisons, teller, began = list[Row](), list[Comparison](), Teller(), time.monotonic()
+    rows, comparisons, teller, began = list[Row](), list[Comparison](), ProgressPrinter(), time.monotonic()
     for name in dict.fromkeys(names):
-        teller.tell(f"{time.monotonic() - began:3.0f} s  {name}")
+        teller.print_progress(f"{time.monotonic() - began:3.0f} s  {name}")
         if name == THROUGHPUT:
             comparisons = [await _compare(directory / name, agents) for agents in dict.fromkeys(pools)]
         else:
@@ -144,7 +144,7 @@ async def conduct(names: Sequence[str], pools: Sequence[int], directory: Path) -
     seconds = round(time.monotonic() - began)
     append("agents", {"rows": rows, "pace": PACE, "throughput": comparisons, "seconds": seconds})
     print("", *report(rows, comparisons), f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
-    return Ending.HELD if all(row.holds for row in rows) else Ending.VIOLATED
+    return RunVerdict.HELD if all(row.holds for row in rows) else RunVerdict.VIOLATED
 
 
 async def _compare(folder: Path, agents: int) -> Comparison:

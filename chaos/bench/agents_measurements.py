@@ -16,7 +16,7 @@ import msgspec
 
 from chaos.bench.agents_project import BATCHED, CHANGELOG, Project, RunCounter, task
 from chaos.live.tools import git
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.state import TaskState
 
 WRITE = 'echo "$SWOOSH_TASK_ID" > "$SWOOSH_TASK_ID"'
@@ -37,7 +37,7 @@ async def check_runs(folder: Path, tasks: int, bad: Collection[int], swoosh: Seq
         collecting.stop()
         project.up(f"{project.checks.command}; ! ls *.bad", approvals=0)  # accepts them all before it merges
         await project.until_none_is(TaskState.DONE, TaskState.ACCEPTED)
-        found = set(git(project.top, "ls-tree", "--name-only", TARGET).decode().split()) - {CHANGELOG}
+        found = set(git(project.top, "ls-tree", "--name-only", DEFAULT_TARGET_BRANCH).decode().split()) - {CHANGELOG}
         if wrong := found ^ {file for file in files.values() if file.endswith(".good")}:
             raise project.trouble(f"the target should have the good files only, but differs in {sorted(wrong)}")
         return project.checks.count
@@ -60,8 +60,8 @@ async def changelog_conflicts(folder: Path, tasks: int, agents: int, work_second
         project.agents(agents, f"{work}; {WRITE}")
         await project.until_none_is(TaskState.OPEN, TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED)
         async with project.board() as board:
-            merged = (await board.read()).in_state(TaskState.MERGED)
-        lines = git(project.top, "show", f"{TARGET}:{CHANGELOG}").decode().splitlines()[1:]
+            merged = (await board.read()).list_in_states(TaskState.MERGED)
+        lines = git(project.top, "show", f"{DEFAULT_TARGET_BRANCH}:{CHANGELOG}").decode().splitlines()[1:]
         if sorted(lines) != sorted(merged):
             raise project.trouble(f"the changelog should have one line for each of {merged}, but has {lines}")
         return Conflicts(stuck=tasks - len(merged), agent_runs=project.runs.count)

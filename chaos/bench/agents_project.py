@@ -20,14 +20,14 @@ from chaos.live.tools import git
 from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
 from cluster.agents.home import find_home
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.plans.sync_steps import in_steps
-from cluster.chaos.programs import Program, Trouble, free_port
-from cluster.runtime.children import python_command, swoosh_command
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.plans.sync_steps import build_sync_steps
+from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, find_free_port
+from cluster.runtime.children import build_python_command, build_swoosh_command
 from swoosh.client import Accepted, Board, Outcome
 
-BATCHED = swoosh_command()
-SERIAL = python_command("chaos.bench.agents_serial")
+BATCHED = build_swoosh_command()
+SERIAL = build_python_command("chaos.bench.agents_serial")
 CHANGELOG = "CHANGELOG"
 LOOK_SECONDS = 0.1
 PATIENCE_SECONDS = 300.0
@@ -64,7 +64,7 @@ class Project:
         git(self.top, "add", "--all")
         git(self.top, *_PERSON, "commit", "--quiet", "--no-verify", "--message=Begin")
         self.checks, self.runs = RunCounter(folder / "checks"), RunCounter(folder / "runs")
-        self._programs: list[Program] = []
+        self._programs: list[BackgroundProgram] = []
         self._running = ExitStack()
 
     def __enter__(self) -> Project:
@@ -75,21 +75,21 @@ class Project:
 
     # --- programs -----------------------------------------------------------------------------------------------------
 
-    def up(self, check: str = "", approvals: int = 0, *options: str) -> Program:
+    def up(self, check: str = "", approvals: int = 0, *options: str) -> BackgroundProgram:
         """Start `swoosh up`, and wait until it takes tasks."""
-        port = () if self._programs else ("--port", free_port())
+        port = () if self._programs else ("--port", find_free_port())
         up = self._start("up", *port, "--approvals", approvals, "--check", check, *options)
-        up.until_said("Ctrl-C")
+        up.wait_for_log_pattern("Ctrl-C")
         return up
 
-    def agents(self, count: int, script: str, *options: str) -> Program:
+    def agents(self, count: int, script: str, *options: str) -> BackgroundProgram:
         """Start one `swoosh agent` with ``count`` agents, whose command is a shell script. They are sh-1, sh-2, ..."""
         return self._start("agent", "--count", count, *options, "--", "sh", "-c", script)
 
-    def _start(self, *words: object) -> Program:
+    def _start(self, *words: object) -> BackgroundProgram:
         log = self.folder / f"{len(self._programs) + 1}-{words[0]}.log"
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache"), "GIT_CONFIG_GLOBAL": os.devnull}
-        program = Program(log, *self._swoosh, *words, cwd=self.top, variables=variables)
+        program = BackgroundProgram(log, *self._swoosh, *words, cwd=self.top, variables=variables)
         program.start()
         self._programs.append(program)
         self._running.callback(program.stop)
@@ -99,9 +99,11 @@ class Project:
         """The processor time of the programs that run now, with all that they have started, such as node and git."""
         return load.cpu([each.pid for each in self._programs if each.exit_code is None]).servers
 
-    def trouble(self, what: str) -> Trouble:
+    def trouble(self, what: str) -> ExpectationFailed:
         """An error that ends with the last output of each program."""
-        return Trouble("\n".join([what, *(f"--- {each.log}\n{each.said()[-2000:]}" for each in self._programs)]))
+        return ExpectationFailed(
+            "\n".join([what, *(f"--- {each.log}\n{each.read_log()[-2000:]}" for each in self._programs)])
+        )
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
@@ -119,7 +121,7 @@ class Project:
     async def add(self, tasks: Sequence[dict[str, Any]]) -> None:
         """Put tasks on the board."""
         async with self.board() as board:
-            for step in in_steps(tasks):
+            for step in build_sync_steps(tasks):
                 self._require(await board.add(step.tasks))
 
     async def submit(self, files: Mapping[str, str], agent: str = "author") -> None:
@@ -146,7 +148,18 @@ class Project:
 
     def merged(self) -> int:
         """How many tasks are on the target. Each has one merge commit."""
-        return int(git(self.top, "rev-list", "--count", "--first-parent", "--ignore-missing", TARGET, "^main", "--"))
+        return int(
+            git(
+                self.top,
+                "rev-list",
+                "--count",
+                "--first-parent",
+                "--ignore-missing",
+                DEFAULT_TARGET_BRANCH,
+                "^main",
+                "--",
+            )
+        )
 
     async def until_merged(self, count: int) -> int:
         """Wait until at least so many tasks are on the target, and return how many are."""
@@ -161,7 +174,7 @@ class Project:
         """Wait until no task is in one of these states. Each look costs the node a read of the board."""
         patience = _Patience()
         async with self.board() as board:
-            while left := len((await board.read()).in_state(*states)):
+            while left := len((await board.read()).list_in_states(*states)):
                 if patience.is_over(left):
                     raise self.trouble(f"{left} tasks have stayed {' or '.join(states)} for {PATIENCE_SECONDS:g} s")
                 await asyncio.sleep(5 * LOOK_SECONDS)

@@ -12,9 +12,9 @@ import msgspec
 
 from chaos.workload import receipts
 from chaos.workload.merges import write_merges
-from cluster.agents.policy.merging.target import TARGET
-from cluster.chaos.programs import SWOOSH, Trouble
-from cluster.chaos.result import Ending
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.chaos.programs import SWOOSH_COMMAND, ExpectationFailed
+from cluster.chaos.result import RunVerdict
 
 FILES = 100
 SECONDS_FOR_EACH_MERGE_MAX = 60 / 10_000
@@ -26,14 +26,14 @@ class Result(msgspec.Struct, frozen=True):
     merges: int
     seconds: float
     cpu_seconds: float
-    ending: Ending
+    ending: RunVerdict
 
 
 async def conduct(merges: int, directory: Path) -> Result:
     """Write a history with so many merges, and audit it.
 
     Raises:
-        Trouble: the audit did not verify all of them.
+        ExpectationFailed: the audit did not verify all of them.
     """
     return _measure(merges, directory)
 
@@ -41,15 +41,24 @@ async def conduct(merges: int, directory: Path) -> Result:
 def _measure(merges: int, directory: Path) -> Result:
     subprocess.run(["git", "init", "--quiet", "--bare", directory], check=True)
     write_merges(directory, _file(0), {f"task-{each}": _file(each) for each in range(1, merges + 1)})
-    words = ["audit", TARGET, "--trust", receipts.KEYS["admin"].principal, "--approvals", "1", "--output", "json"]
+    words = [
+        "audit",
+        DEFAULT_TARGET_BRANCH,
+        "--trust",
+        receipts.KEYS["admin"].principal,
+        "--approvals",
+        "1",
+        "--output",
+        "json",
+    ]
     began, used = time.monotonic(), _cpu_seconds()
-    done = subprocess.run([*SWOOSH, *words], cwd=directory, capture_output=True, text=True, check=False)
+    done = subprocess.run([*SWOOSH_COMMAND, *words], cwd=directory, capture_output=True, text=True, check=False)
     seconds = time.monotonic() - began
     if done.returncode or sum(bool(each["checked_at"]) for each in json.loads(done.stdout)["merges"]) != merges:
-        raise Trouble(f"the audit did not verify all merges: {(done.stderr or done.stdout)[-1_000:]}")
+        raise ExpectationFailed(f"the audit did not verify all merges: {(done.stderr or done.stdout)[-1_000:]}")
     is_fast = seconds < max(merges, 1_000) * SECONDS_FOR_EACH_MERGE_MAX
     return Result(
-        merges, round(seconds, 2), round(_cpu_seconds() - used, 2), Ending.HELD if is_fast else Ending.VIOLATED
+        merges, round(seconds, 2), round(_cpu_seconds() - used, 2), RunVerdict.HELD if is_fast else RunVerdict.VIOLATED
     )
 
 

@@ -19,7 +19,7 @@ from chaos.bench.connection import Connection
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.servers import Servers
-from cluster.chaos.programs import free_ports
+from cluster.chaos.programs import find_free_ports
 from swoosh import canonical
 
 TRANSACTION_MAX = 256  # operations: 64 transitions write 192 keys
@@ -39,7 +39,7 @@ class Etcd(Servers):
         super().__init__(directory)
         self._numbers = count()
         self._tasks: dict[tuple[str, int], Project] = {}
-        ports = free_ports(6)
+        ports = find_free_ports(6)
         self._clients, peers = ([f"127.0.0.1:{port}" for port in part] for part in (ports[:3], ports[3:]))
         members = ",".join(f"m{number}=http://{peer}" for number, peer in enumerate(peers))
         for number, (client, peer) in enumerate(zip(self._clients, peers, strict=True)):

@@ -22,10 +22,10 @@ from cluster.agents.git.command import git
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.submissions.findings import Evidence, sentence
-from cluster.agents.policy.submissions.gate_rules import Project
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.gate_facts import Inspector
+from cluster.agents.policy.submissions.findings import SubmissionEvidence, format_finding
+from cluster.agents.policy.submissions.gate_rules import GateContext
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.gate_facts import GateInspector
 from cluster.runtime.clock import SystemClock
 from swoosh.state import BoardTask, TaskRules
 
@@ -33,20 +33,20 @@ from swoosh.state import BoardTask, TaskRules
 class Replay:
     """Examines commits with the code that workers use, without a board."""
 
-    def __init__(self, workspaces: Workspaces, rules: TaskRules) -> None:
+    def __init__(self, workspaces: WorkspaceFactory, rules: TaskRules) -> None:
         self._home, self._rules = workspaces.home, rules
         self._examiner = Examiner(GitEvidenceChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
 
-    async def examine(self, base: str, commit: str) -> Evidence | ExaminationFailure:
+    async def examine(self, base: str, commit: str) -> SubmissionEvidence | ExaminationFailure:
         """What would be recorded with this change, or why it would go back."""
-        inspection = await Inspector(self._home, SystemClock(), base, Project()).inspect(commit)
+        inspection = await GateInspector(self._home, SystemClock(), base, GateContext()).inspect_tree(commit)
         diff = ClassifiedDiff(inspection.changes, self._rules)
         results = await self._examiner.examine(ExaminedWork(base, commit, diff, self._rules))
         return results if isinstance(results, ExaminationFailure) else build_evidence(BoardTask(commit), diff, results)
 
 
 async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
-    replay = Replay(Workspaces(await find_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
+    replay = Replay(WorkspaceFactory(await find_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
     history = await git(clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s")
     counts = Counter[str]()
     for line in history.splitlines():
@@ -59,7 +59,7 @@ async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> No
             counts["went back"] += 1
             continue
         for each in result.findings:
-            print("   ", sentence(each, 3))
+            print("   ", format_finding(each, 3))
         counts.update([each.kind for each in result.findings] or ["no finding"])
         counts["runs of the check"] += sum(each.starts for each in result.runs)
     print("", *(f"{count:4} {what}" for what, count in counts.most_common()), sep="\n")

@@ -13,7 +13,7 @@ from chaos.bench.requests import SDK, RequestForm, Requests
 from chaos.bench.steps import Outcome, learn
 from swoosh import canonical
 from swoosh.client import Key
-from swoosh.hashing import GENESIS
+from swoosh.hashing import GENESIS_STATE_HASH
 
 TRY_LATER = (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
 
@@ -30,7 +30,7 @@ class Caller:
     async def step(self) -> bool:
         """Send one policy update. Returns False if it got no final answer; the next call then repeats it."""
         if not self._signed:
-            update = self._requests.update(Project(self._project.name, GENESIS), self._key)
+            update = self._requests.update(Project(self._project.name, GENESIS_STATE_HASH), self._key)
             self._signed = canonical.encode(self._key.sign_proposal(update, self._requests.cluster_id))
         answer = await self._connection.ask("POST", "/transition", self._signed, headers=self.FORM.write)
         if answer.status in TRY_LATER:

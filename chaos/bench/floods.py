@@ -31,7 +31,7 @@ from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Project
 from chaos.live.tools import require
 from chaos.output import append, markdown_table
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 from swoosh.client import Key
 
 OTHERS, FLOODING, KEYS = 64, 900, 64
@@ -206,7 +206,7 @@ async def _flood(callers: Sequence[Caller], seconds: float) -> FloodResult:
     return FloodResult(start, start + seconds, accepted / seconds, refused / seconds)
 
 
-async def conduct(names: Sequence[str], rounds: int, directory: Path) -> Ending:
+async def conduct(names: Sequence[str], rounds: int, directory: Path) -> RunVerdict:
     """Measure each of these floods with and without its limit, print the results and judge them.
 
     Raises:
@@ -222,7 +222,7 @@ async def conduct(names: Sequence[str], rounds: int, directory: Path) -> Ending:
             print(describe(costs[-1]), flush=True)
     append("floods", {"costs": costs})
     misses = [miss for cost in costs for miss in missed(cost)]
-    ending = Ending.VIOLATED if misses else Ending.HELD
+    ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     print("", *table(costs), *misses, f"floods: {ending.name}", sep="\n")
     return ending
 

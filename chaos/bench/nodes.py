@@ -15,7 +15,7 @@ from chaos.live.host import Host
 from chaos.live.outside import Haproxy
 from cluster import config
 from cluster.chaos.programs import LOOPBACK
-from cluster.cli.queries import projects_of
+from cluster.cli.queries import iter_project_rows
 from cluster.storage.snapshots import MANIFEST_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
@@ -52,21 +52,21 @@ class Nodes(Requests):
         self._cluster = cluster = LiveCluster.create(directory, "--windows", "always_open")
         cluster.apart = apart
         if read_token:
-            cluster.seal("read-tokens.age", read_token)
+            cluster.write_sealed_file("read-tokens.age", read_token)
             self._configure_http('read_tokens = "read-tokens.age"')
         if whoosh_token:
-            cluster.seal("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
-            cluster.configure('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
+            cluster.write_sealed_file("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
+            cluster.append_config_section('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
         if sections:
-            cluster.configure(sections)
+            cluster.append_config_section(sections)
         cluster.start(environment=ENVIRONMENT)
         form = RequestForm.of_sdk(token=read_token)
-        super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, form)
+        super().__init__(cluster.load_key("operator"), cluster.load_key("policy"), cluster.cluster_id, form)
 
     def _configure_http(self, line: str) -> None:
-        for home in map(self._cluster.home, self._cluster.nodes):
+        for home in map(self._cluster.get_node_directory, self._cluster.nodes):
             file = home / "swoosh.toml"
             file.write_text(file.read_text().replace("[http]\n", f"[http]\n{line}\n"))
 
@@ -102,7 +102,7 @@ class Nodes(Requests):
 
     async def leading(self) -> tuple[str, int]:
         """``host:port`` and process id of the leader, once the cluster is ready."""
-        node = await self._cluster.ready()
+        node = await self._cluster.wait_until_ready()
         return self._cluster.nodes[node].removeprefix("http://"), self._cluster.pid(node)
 
     async def restart(self, environment: Mapping[str, str]) -> None:
@@ -116,17 +116,17 @@ class Nodes(Requests):
         )
 
     def _checks(self, node: str) -> int:
-        log = self._cluster.log(node).read_text()
+        log = self._cluster.get_log_path(node).read_text()
         return log.count('"event": "replayed"') + log.count('"event": "snapshot checked"')
 
     async def kill_leader(self) -> str:
-        self._cluster.kill(await self._cluster.ready())
+        self._cluster.kill(await self._cluster.wait_until_ready())
         return self._cluster.nodes[self._cluster.running[0]].removeprefix("http://")
 
     async def add_keys(self, count: int) -> list[Key]:
         """Register new keys with the role ``policy``."""
         keys = [Key.generate() for _ in range(count)]
-        async with self._cluster.client("admin") as admin:
+        async with self._cluster.open_client("admin") as admin:
             for number, key in enumerate(keys):
                 about = {"name": f"caller-{number}", "principal": key.principal, "roles": ["policy"], "projects": []}
                 added = await admin.propose("IDENTITY_ADDED", inputs=about, project=CLUSTER, on_stale="resubmit")
@@ -137,15 +137,15 @@ class Nodes(Requests):
     async def set_retention(self, period_ms: int) -> None:
         """Archive and remove what is older than this period; with 0, keep everything."""
         inputs = {"period_ms": period_ms, "archive": period_ms > 0, "allow_short": True}
-        async with self._cluster.client("admin") as admin:
+        async with self._cluster.open_client("admin") as admin:
             done = await admin.propose("CLUSTER_RETENTION_SET", inputs=inputs, project=CLUSTER, on_stale="resubmit")
         if not isinstance(done, Accepted):
             raise RuntimeError(f"the retention period was not set: {done}")
 
     async def removed_records(self) -> int:
         """How many records all projects have lost so far."""
-        async with self._cluster.client() as client:
-            names = [row["project"] async for row in projects_of(client)]
+        async with self._cluster.open_client() as client:
+            names = [row["project"] async for row in iter_project_rows(client)]
             pages = [await client.get("/wal", project=name, limit="1", skip_removed="true") for name in names]
         return sum(page["first_seq"] - 1 for page in pages)
 
@@ -153,9 +153,12 @@ class Nodes(Requests):
         """Let the first node take a snapshot, and link its files into a new directory. Returns that node's home and
         process id."""
         node = self._cluster.running[0]
-        home, applied = self._cluster.home(node), (await self._cluster.report(node))["consensus"]["last_applied"]
-        snapshots = config.load(home / "swoosh.toml").snapshots_path
-        async with self._cluster.client("admin") as admin:
+        home, applied = (
+            self._cluster.get_node_directory(node),
+            (await self._cluster.fetch_status_report(node))["consensus"]["last_applied"],
+        )
+        snapshots = config.load_config(home / "swoosh.toml").snapshots_path
+        async with self._cluster.open_client("admin") as admin:
             await admin.order("snapshot", node, self._cluster.nodes[node])
 
         async def taken() -> Path | None:

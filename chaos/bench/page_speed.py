@@ -26,10 +26,10 @@ from chaos.output import append
 from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
 from cluster.agents.home import Home, find_home
-from cluster.agents.page.address import page_url, stored_port, token_of
+from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.agents.transcripts import files
-from cluster.chaos.faults import Teller
-from cluster.chaos.result import Ending
+from cluster.chaos.faults import ProgressPrinter
+from cluster.chaos.result import RunVerdict
 from swoosh.client import Accepted, Board, Outcome
 
 CHANGE_GOAL, LOAD_GOAL = 0.5, 2.0
@@ -98,7 +98,10 @@ class Site:
         waiting = (task(f"task-{number}", CLAIMED) for number in range(size.tasks - others))
         await self._project.add([task(CLAIMED), *waiting])
         self._require(await self._board.claim(CLAIMED, agent=AUTHOR, seconds=PATIENCE_SECONDS))
-        _write_transcript(files.path_of(self._home.folder / "logs", files.name_of(CLAIMED, 1)), size.transcript_bytes)
+        _write_transcript(
+            files.get_raw_output_path(self._home.folder / "logs", files.build_transcript_name(CLAIMED, 1)),
+            size.transcript_bytes,
+        )
         for number in range(rounds):
             for name, count in ((f"one-{number}", 1), (f"many-{number}", size.files)):
                 await self._submit(
@@ -123,7 +126,9 @@ class Site:
     @asynccontextmanager
     async def _tab(self, route: str) -> AsyncIterator[Page]:
         """A tab in a new browser profile, which has nothing cached and no open connection."""
-        url = page_url(stored_port(self._home) or 0, token_of(self._home), f"/{self._board.project}{route}")
+        url = build_page_url(
+            read_stored_port(self._home) or 0, load_or_create_token(self._home), f"/{self._board.project}{route}"
+        )
         async with await self._browser.new_context(viewport={"width": WIDTH, "height": HEIGHT}) as context:
             page = await context.new_page()
             await page.goto(url, wait_until="commit")
@@ -180,7 +185,9 @@ def _write_transcript(output: Path, size: int) -> None:
     pair = b"".join(msgspec.json.encode(entry) + b"\n" for entry in entries)
     output.parent.mkdir(exist_ok=True)
     output.touch()
-    files.entries_beside(output).write_bytes(pair * (size // len(pair) + 1) + b'{"kind":"message","text":"The end."}\n')
+    files.get_entries_path(output).write_bytes(
+        pair * (size // len(pair) + 1) + b'{"kind":"message","text":"The end."}\n'
+    )
 
 
 @asynccontextmanager
@@ -201,17 +208,17 @@ _FIRST_SCREENS = (
 )
 
 
-async def _measure(large: Site, tiny: Site, rounds: int, teller: Teller) -> list[Row]:
+async def _measure(large: Site, tiny: Site, rounds: int, teller: ProgressPrinter) -> list[Row]:
     rows = []
     for what, route, selector, pattern in _FIRST_SCREENS:
-        teller.tell(what)
+        teller.print_progress(what)
         row = Row(f"first screen of {what}", LOAD_GOAL, [], [])
         for number in range(rounds):
             for site, seconds in ((tiny, row.tiny), (large, row.large)):
                 seconds.append(await site.first_screen(route.format(number), selector, pattern))
         rows.append(row)
     for what, measure in (("a step", Site.steps), ("a line that an agent prints", Site.printed_lines)):
-        teller.tell(what)
+        teller.print_progress(what)
         count = rounds * CHANGES_PER_ROUND
         rows.append(
             Row(f"from {what} to the screen", CHANGE_GOAL, await measure(large, count), await measure(tiny, count))
@@ -219,11 +226,11 @@ async def _measure(large: Site, tiny: Site, rounds: int, teller: Teller) -> list
     return rows
 
 
-async def conduct(rounds: int, directory: Path) -> Ending:
+async def conduct(rounds: int, directory: Path) -> RunVerdict:
     """Measure, and print the table."""
     require("chromium")
-    teller, began = Teller(), time.monotonic()
-    teller.tell("filling the projects")
+    teller, began = ProgressPrinter(), time.monotonic()
+    teller.print_progress("filling the projects")
     async with (
         async_playwright() as playwright,
         await launch(playwright) as browser,
@@ -234,7 +241,7 @@ async def conduct(rounds: int, directory: Path) -> Ending:
     seconds = round(time.monotonic() - began)
     append("browser", {"rows": rows, "seconds": seconds})
     print("", *report(rows), "", f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
-    return Ending.HELD if all(row.holds for row in rows) else Ending.VIOLATED
+    return RunVerdict.HELD if all(row.holds for row in rows) else RunVerdict.VIOLATED
 
 
 def report(rows: Sequence[Row]) -> list[str]:

@@ -18,7 +18,7 @@ from chaos.bench.load import Figures, Request, cpu, measure
 from chaos.bench.nodes import Nodes
 from chaos.bench.simulated_pages import opened
 from chaos.output import append
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 
 CALLERS = 32
 LOSS_MAX = 0.05
@@ -27,7 +27,7 @@ OpenPages = Callable[[], AbstractAsyncContextManager[None]]
 """Opens the pages."""
 
 
-async def conduct(pages: int, rounds: int, seconds: float, directory: Path) -> Ending:
+async def conduct(pages: int, rounds: int, seconds: float, directory: Path) -> RunVerdict:
     """Measure pairs, and report the median loss."""
     with closing(Nodes(directory / "swoosh")) as nodes:
         leader = await nodes.leader()
@@ -46,7 +46,7 @@ async def conduct(pages: int, rounds: int, seconds: float, directory: Path) -> E
     busy = median(alone.others for alone, _ in pairs)
     print(f"Other programs used {busy:.1f} processor cores meanwhile; the fewer, the surer the figure.")
     print(f"A page takes {each_ms:.2f} ms of the nodes' processor time a second while nothing else happens.")
-    return Ending.VIOLATED if loss > LOSS_MAX else Ending.HELD
+    return RunVerdict.VIOLATED if loss > LOSS_MAX else RunVerdict.HELD
 
 
 async def _cpu_per_second(nodes: Nodes, seconds: float) -> float:

@@ -21,7 +21,7 @@ from chaos.bench.peer import Project
 from chaos.bench.steps import Outcome, Steps, learn
 from swoosh import canonical
 from swoosh.client import Key, Policy, retry
-from swoosh.hashing import GENESIS
+from swoosh.hashing import GENESIS_STATE_HASH
 from swoosh.proposal import inputs_hash
 
 CREATION = {"brief": "bench", "planned_roles": []}
@@ -42,7 +42,7 @@ class RequestForm:
     read_query: str = ""
 
     @classmethod
-    def of_sdk(cls, *, token: str = "", wait: str = retry.wait_of(Policy().attempt)) -> RequestForm:
+    def of_sdk(cls, *, token: str = "", wait: str = retry.format_prefer_wait(Policy().attempt)) -> RequestForm:
         """What the SDK sends with this read token. ``wait`` is the value of `Prefer`."""
         start = f"{bearer(token) if token else ''}Accept: application/json\r\nPrefer: {wait}"
         return cls(
@@ -84,7 +84,7 @@ class Requests(Steps):
         self, connection: Connection, count: int, repository_of: Callable[[str], str] = lambda name: ""
     ) -> list[Project]:
         """Create projects, and wait until each has its license and takes steps."""
-        projects = [Project(f"bench-{next(self.numbers)}", GENESIS) for _ in range(count)]
+        projects = [Project(f"bench-{next(self.numbers)}", GENESIS_STATE_HASH) for _ in range(count)]
         proposals = []
         for project in projects:
             inputs = {**CREATION, "repository": repository_of(project.name)}

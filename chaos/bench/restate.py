@@ -23,10 +23,10 @@ from chaos.bench.restate_service import CLUSTER
 from chaos.bench.servers import Servers
 from chaos.bench.steps import Outcome, Steps, learn
 from chaos.live.tools import lacks
-from cluster.chaos.programs import free_ports
+from cluster.chaos.programs import find_free_ports
 from swoosh import canonical
 from swoosh.client import Key
-from swoosh.hashing import GENESIS
+from swoosh.hashing import GENESIS_STATE_HASH
 
 # At each start a server asks GitHub for its newest release, and no setting prevents that. So it gets a resolver that
 # cannot be reached.
@@ -57,7 +57,7 @@ class Restate(Servers, Steps):
         Servers.__init__(self, directory)
         key = Key.generate()
         Steps.__init__(self, key, key, CLUSTER)
-        addresses = [f"127.0.0.1:{port}" for port in free_ports(10)]
+        addresses = [f"127.0.0.1:{port}" for port in find_free_ports(10)]
         self._service = addresses.pop()
         fabric, self._ingresses, self._admins = addresses[:3], addresses[3:6], addresses[6:]
         resolver, service = directory / "resolv.conf", directory / "service.toml"
@@ -109,7 +109,7 @@ class Restate(Servers, Steps):
 
     async def create(self, connection: Connection, count: int) -> list[Project]:
         """New objects, each with a first step."""
-        projects = [Project(f"bench-{next(self.numbers)}", GENESIS) for _ in range(count)]
+        projects = [Project(f"bench-{next(self.numbers)}", GENESIS_STATE_HASH) for _ in range(count)]
         for project in projects:
             while not await self.propose(connection, project):
                 pass

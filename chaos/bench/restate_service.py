@@ -12,12 +12,12 @@ from typing import Any
 import restate
 
 from swoosh import signing
-from swoosh.hashing import GENESIS, digest
+from swoosh.hashing import GENESIS_STATE_HASH, digest
 from swoosh.proposal import inputs_hash
 
 CLUSTER = "restate"
 PUBLIC_KEY = bytes.fromhex(os.environ.get("BENCH_PUBLIC_KEY", ""))
-NEW: dict[str, Any] = {"head": GENESIS, "sequence": 0, "policy": {}, "tasks": {}}
+NEW: dict[str, Any] = {"head": GENESIS_STATE_HASH, "sequence": 0, "policy": {}, "tasks": {}}
 
 project = restate.VirtualObject("project", state_preload=["state"])  # the records stay in the server
 batch = restate.Service("batch")
@@ -54,7 +54,7 @@ def judged(state: dict[str, Any], signed: dict[str, Any]) -> dict[str, Any] | st
     """What a proposal changes in the state, or the code of its refusal."""
     if not signing.verify(PUBLIC_KEY, signing.proposal_preimage(signed, CLUSTER), signed["signature"]):
         return "INVALID_SIGNATURE"
-    if signed["current_state_hash"] not in (GENESIS, state["head"]):
+    if signed["current_state_hash"] not in (GENESIS_STATE_HASH, state["head"]):
         return "STALE_STATE"
     if inputs_hash(signed["inputs"]) != signed["inputs_hash"]:
         return "INPUTS_HASH_MISMATCH"

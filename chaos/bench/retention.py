@@ -28,7 +28,7 @@ from chaos.bench.peer import Project
 from chaos.live.host import Host
 from chaos.live.sizes import resident_bytes, size_of
 from chaos.output import append, markdown_table
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue
 from cluster.storage.snapshots import open_snapshot_store
@@ -82,7 +82,7 @@ class Sample(msgspec.Struct, frozen=True):
     disk_bytes: int
 
 
-async def conduct(pairs: int, seconds: float, snapshots: int, directory: Path) -> Ending:
+async def conduct(pairs: int, seconds: float, snapshots: int, directory: Path) -> RunVerdict:
     """Measure, print and judge. ``seconds`` is the length of a turn."""
     archive = directory / "archive"
     archive.mkdir()
@@ -106,7 +106,7 @@ async def conduct(pairs: int, seconds: float, snapshots: int, directory: Path) -
     print(f"the archive has {size_of(archive) / max(1, archived):,.0f} bytes for each of {archived:,} records")
     append("retention", {"rate": rate, "pairs": turns, "samples": samples})
     misses = list(missed(turns, samples))
-    ending = Ending.VIOLATED if misses else Ending.HELD
+    ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     print(*misses, f"retention: {ending.name}", sep="\n")
     return ending
 

@@ -20,7 +20,7 @@ from chaos.simulation.agents.schedules import CONFLICTS, FINISH_SECONDS, TASK_SE
 from chaos.simulation.many import run_all
 from chaos.simulation.mutants import wrap
 from chaos.simulation.plan import Plan
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 from swoosh.client import task_order
 from swoosh.state import PRIORITY_NORMAL
 
@@ -72,11 +72,11 @@ def lower_bound(graph: Graph, agents: int) -> float:
 def _begin(by_addition: bool) -> None:
     """Prepare a process. With ``by_addition``, all tasks seem equally urgent to it, and none seems to begin a chain."""
 
-    def as_added(_tasks: object, unfinished: Iterable[str]) -> dict[str, task_order.Rank]:
-        return {name: task_order.Rank(place, PRIORITY_NORMAL, 1) for place, name in enumerate(unfinished)}
+    def as_added(_tasks: object, unfinished: Iterable[str]) -> dict[str, task_order.TaskRank]:
+        return {name: task_order.TaskRank(place, PRIORITY_NORMAL, 1) for place, name in enumerate(unfinished)}
 
     if by_addition:
-        wrap(task_order, "ranks", lambda _: as_added)
+        wrap(task_order, "rank_tasks", lambda _: as_added)
 
 
 def _figures(plans: Sequence[Plan], *, by_addition: bool = False) -> list[Mapping[str, int]]:
@@ -115,7 +115,7 @@ def _conflicts() -> Iterator[tuple[int, int, int, int, int, int]]:
         yield agents, size, hinted[CONFLICTS], plain[CONFLICTS], hinted[FINISH_SECONDS], plain[FINISH_SECONDS]
 
 
-def main() -> Ending:
+def main() -> RunVerdict:
     """Measure, and print two tables."""
     began = time.monotonic()
     times, conflicts = list(_times()), list(_conflicts())
@@ -125,7 +125,11 @@ def main() -> Ending:
     head = ("agents", "tasks", "conflicts with hints", "without", "seconds with hints", "without")
     lines += markdown_table(head, ">" * len(head), [[str(each) for each in row] for row in conflicts])
     print(*lines, f"This took {time.monotonic() - began:.0f} s.", sep="\n")
-    return Ending.HELD if all(now <= EXCESS_MAX for family, _, now, _ in times if family == "all") else Ending.VIOLATED
+    return (
+        RunVerdict.HELD
+        if all(now <= EXCESS_MAX for family, _, now, _ in times if family == "all")
+        else RunVerdict.VIOLATED
+    )
 
 
 if __name__ == "__main__":

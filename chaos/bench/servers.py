@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from chaos.bench.load import Unavailable
-from cluster.chaos.programs import Program, Trouble
+from cluster.chaos.programs import BackgroundProgram, ExpectationFailed
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.1
@@ -22,12 +22,12 @@ class Servers:
 
     def __init__(self, directory: Path) -> None:
         self.log = directory / "log"
-        self._programs: list[Program] = []
+        self._programs: list[BackgroundProgram] = []
         directory.mkdir()
 
     def start(self, *command: object, **variables: str) -> None:
         """Start a server."""
-        self._programs.append(Program(self.log, *command))
+        self._programs.append(BackgroundProgram(self.log, *command))
         self._programs[-1].start(**variables)
 
     def kill(self, number: int) -> None:
@@ -46,7 +46,7 @@ class Servers:
         """Ask until there is an answer.
 
         Raises:
-            Trouble: there was none in time; the text ends with what the servers logged.
+            ExpectationFailed: there was none in time; the text ends with what the servers logged.
         """
         deadline = time.monotonic() + READY_SECONDS
         while time.monotonic() < deadline:
@@ -54,4 +54,4 @@ class Servers:
                 if (found := await probe()) is not None:
                     return found
             await asyncio.sleep(POLL_SECONDS)
-        raise Trouble(f"{type(self).__name__} is not ready: {self.log.read_text()[-2000:]}")
+        raise ExpectationFailed(f"{type(self).__name__} is not ready: {self.log.read_text()[-2000:]}")

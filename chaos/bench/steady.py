@@ -29,7 +29,7 @@ from chaos.bench.peer import Project
 from chaos.live import usage
 from chaos.live.host import Host
 from chaos.output import append
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 
 CALLERS, EXCESS_CALLERS = 512, 2_700
 """Each node takes at most 1,024 connections."""
@@ -54,7 +54,7 @@ class Round(msgspec.Struct, frozen=True):
         return self.excess.rate / self.peak.rate
 
 
-async def conduct(seconds: float, directory: Path) -> Ending:
+async def conduct(seconds: float, directory: Path) -> RunVerdict:
     """Measure, print and judge."""
     host = Host()
     with closing(Nodes(directory / "swoosh", apart=False)) as nodes:
@@ -84,7 +84,7 @@ async def conduct(seconds: float, directory: Path) -> Ending:
     kept = median(each.kept for each in rounds)
     print(f"under overload, the middle round kept {kept:.0%} of its peak")
     misses = [*missed(steady, kept), *usage.growth(uses)]
-    ending = Ending.VIOLATED if misses else Ending.HELD
+    ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     print(*misses, f"steady: {ending.name}", sep="\n")
     return ending
 

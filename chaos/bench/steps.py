@@ -16,7 +16,7 @@ from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from swoosh import hlc, statements
 from swoosh.client import Key
-from swoosh.hashing import GENESIS, digest_bytes
+from swoosh.hashing import GENESIS_STATE_HASH, digest_bytes
 from swoosh.outcome import Code
 from swoosh.proposal import inputs_hash
 
@@ -44,7 +44,7 @@ class Steps(ABC):
         self.operator, self.policy, self.cluster_id = operator, policy, cluster_id
         self._remaining: dict[tuple[str, int], list[tuple[str, dict[str, Any]]]] = {}
         """The steps that are left of the current task, by project and agent."""
-        self._hlc = hlc.ZERO
+        self._hlc = hlc.ZERO_HLC
 
     @abstractmethod
     async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
@@ -56,7 +56,7 @@ class Steps(ABC):
 
     async def compete(self, connection: Connection, project: Project) -> int:
         """One policy update that names no state, as the SDK sends it."""
-        unseen = replace(project, head=GENESIS)
+        unseen = replace(project, head=GENESIS_STATE_HASH)
         return await self._submit(connection, unseen, self.policy, self.update(unseen), in_turn=True)
 
     async def work(self, connection: Connection, project: Project, agent: int, *, merges: bool = False) -> int:
@@ -69,7 +69,7 @@ class Steps(ABC):
                 task, commit = (remaining[-1][1][name] for name in ("task", "commit"))
                 remaining.append(("TASK_MERGED", {"task": task, "commit": commit, "merged": commit}))
         transition, inputs = remaining[0]
-        unseen = replace(project, head=GENESIS)
+        unseen = replace(project, head=GENESIS_STATE_HASH)
         proposal = self.proposal(self.operator, unseen, transition, inputs, inputs_hash(inputs))
         done = await self._submit(connection, unseen, self.operator, proposal, in_turn=True)
         del remaining[:done]
@@ -83,7 +83,7 @@ class Steps(ABC):
         self, key: Key, project: Project, transition: str, inputs: dict[str, Any], hashed: str
     ) -> dict[str, Any]:
         """Any proposal, not yet signed."""
-        self._hlc = hlc.merge(time.time_ns() // 1_000_000, self._hlc)
+        self._hlc = hlc.compute_next_hlc(time.time_ns() // 1_000_000, self._hlc)
         return {
             "current_state_hash": project.head,
             "transition": transition,
@@ -108,8 +108,8 @@ def task_steps(key: Key, project: str, task: str, agent: str) -> list[tuple[str,
     """The transitions of one task, with the inputs that the SDK's `Board` gives them."""
     commit = digest_bytes(task.encode()).hex()
     work = {"task": task, "commit": commit}
-    submission = key.sign_statement(statements.submission(project, task, commit))
-    verdict = key.sign_statement(statements.verdict(project, task, commit, "approve", statements.text_hash("")))
+    submission = key.sign_statement(statements.build_submission_statement(project, task, commit))
+    verdict = key.sign_statement(statements.verdict(project, task, commit, "approve", statements.hash_free_text("")))
     return [
         ("TASKS_ADDED", {"tasks": [{"id": task, "title": "Measure"}]}),
         ("TASK_CLAIMED", {"task": task, "agent": agent, "lease_ms": 600_000}),

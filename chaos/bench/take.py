@@ -14,9 +14,9 @@ import msgspec
 from chaos.workload.merges import take, write_night
 from cluster.agents.git.command import Git
 from cluster.agents.take.taker import TakeOptions
-from cluster.chaos.programs import Trouble
-from cluster.chaos.result import Ending
-from swoosh.client.tasks import Seen
+from cluster.chaos.programs import ExpectationFailed
+from cluster.chaos.result import RunVerdict
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskRules
 
 FACTOR, RATIO_MAX = 10, 12
@@ -36,18 +36,18 @@ class Result(msgspec.Struct, frozen=True):
 
     rows: list[Row]
     ratios: list[float]
-    ending: Ending
+    ending: RunVerdict
 
 
 async def conduct(tasks: int, directory: Path) -> Result:
     """Take so many tasks, and ten times as many.
 
     Raises:
-        Trouble: the result is not that of `git cherry-pick`.
+        ExpectationFailed: the result is not that of `git cherry-pick`.
     """
     rows = [await _measure(count, moved, directory) for moved in (False, True) for count in (tasks, FACTOR * tasks)]
     ratios = [round(many.take_seconds / few.take_seconds, 1) for few, many in (rows[:2], rows[2:])]
-    return Result(rows, ratios, Ending.HELD if max(ratios) <= RATIO_MAX else Ending.VIOLATED)
+    return Result(rows, ratios, RunVerdict.HELD if max(ratios) <= RATIO_MAX else RunVerdict.VIOLATED)
 
 
 async def _measure(count: int, has_moved: bool, directory: Path) -> Row:
@@ -63,14 +63,14 @@ async def _measure(count: int, has_moved: bool, directory: Path) -> Row:
         await git("add", "mine")
         await git("commit", "--message", "Mine")
     began = _cpu_seconds()
-    taken = await take(git.folder, Seen(TaskRules("main"), tasks), TakeOptions(), print)
+    taken = await take(git.folder, BoardSnapshot(TaskRules("main"), tasks), TakeOptions(), print)
     seconds = _cpu_seconds() - began
     await git("switch", "--detach", taken.start)
     began = _cpu_seconds()
     await git("cherry-pick", "--mainline=1", *(each.merged for each in tasks.values()))
     row = Row(count, has_moved, round(seconds, 2), round(_cpu_seconds() - began, 2))
     if len(taken.commits) != count or await git("diff", "--name-only", "HEAD", "main"):
-        raise Trouble(f"{len(taken.commits)} of {count} tasks were taken, or the files differ from git's")
+        raise ExpectationFailed(f"{len(taken.commits)} of {count} tasks were taken, or the files differ from git's")
     return row
 
 

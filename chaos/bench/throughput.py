@@ -16,7 +16,7 @@ from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
 from chaos.bench.workloads import AGENTS
 from chaos.output import append, markdown_table
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 
 BUSY_CORES = 0.2
 RATIOS_MIN = {
@@ -42,7 +42,7 @@ class Part(StrEnum):
     POLLS = "polls"
 
 
-async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: int, directory: Path) -> Ending:
+async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: int, directory: Path) -> RunVerdict:
     """Measure these parts, and print their tables. The run fails if a ratio is certainly too low."""
     results: Results | None = None
     headers: dict[str, Ratio] = {}
@@ -69,7 +69,7 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     if sizes:
         lines += ratios_table("larger against smaller", "the smaller", sizes)
     misses = list(missed(headers | paths | sizes))
-    ending = Ending.VIOLATED if misses else Ending.HELD
+    ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     print("", *lines, *misses, f"bench: {ending.name}", sep="\n")
     return ending
 

@@ -25,8 +25,8 @@ from chaos.live.tools import git
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.ecosystems.javascript import NPM
-from cluster.chaos.programs import SWOOSH, Program, Trouble, free_port
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_port
+from cluster.chaos.result import RunVerdict
 from swoosh.client import Board, Event
 from swoosh.hlc import HLC
 
@@ -57,7 +57,7 @@ class Result(msgspec.Struct, frozen=True):
     ratios: dict[str, float]
     npm: Prepared | None
     """None if npm is not installed."""
-    ending: Ending
+    ending: RunVerdict
 
 
 async def conduct(repository: Path | None, rounds: int, directory: Path) -> Result:
@@ -65,7 +65,7 @@ async def conduct(repository: Path | None, rounds: int, directory: Path) -> Resu
 
     Raises:
         Unfit: the repository cannot be cloned.
-        Trouble: SWOOSH did not start, or an agent did not do its task.
+        ExpectationFailed: SWOOSH did not start, or an agent did not do its task.
     """
     top = directory / "repository"
     if repository:
@@ -85,7 +85,7 @@ async def conduct(repository: Path | None, rounds: int, directory: Path) -> Resu
         seconds={str(name): round(statistics.median(each), 3) for name, each in took.items()},
         ratios=ratios,
         npm=npm,
-        ending=Ending.HELD if holds else Ending.VIOLATED,
+        ending=RunVerdict.HELD if holds else RunVerdict.VIOLATED,
     )
 
 
@@ -125,9 +125,9 @@ async def measure_prepared(top: Path, rounds: int) -> Prepared:
 @asynccontextmanager
 async def _board(top: Path) -> AsyncIterator[Board]:
     with ExitStack() as running:
-        up = _start(top, "up", "--port", free_port())
+        up = _start(top, "up", "--port", find_free_port())
         running.callback(up.stop)
-        up.until_said("Ctrl-C")
+        up.wait_for_log_pattern("Ctrl-C")
         home = await find_home(top)
         member = home.membership()
         async with member.open_client(home.key()) as client:
@@ -149,7 +149,7 @@ async def _agent_seconds(top: Path, mode: SandboxMode, events: AsyncIterator[Eve
     agent = _start(top, "agent", "--once", "--sandbox", mode, "--", "touch", started, "work-of-the-agent")
     try:
         if await asyncio.to_thread(agent.wait, 600):
-            raise Trouble(f"the agent did not do its task:\n{agent.said()[-2000:]}")
+            raise ExpectationFailed(f"the agent did not do its task:\n{agent.read_log()[-2000:]}")
         return started.stat().st_mtime - HLC.parse((await claim).data["hlc"]).ms / 1000
     finally:
         claim.cancel()
@@ -157,9 +157,9 @@ async def _agent_seconds(top: Path, mode: SandboxMode, events: AsyncIterator[Eve
         agent.close()
 
 
-def _start(top: Path, *words: object) -> Program:
+def _start(top: Path, *words: object) -> BackgroundProgram:
     cache = {"XDG_CACHE_HOME": str(top.with_name("cache"))}
-    program = Program(top.with_name(f"{words[0]}.log"), *SWOOSH, *words, cwd=top, variables=cache)
+    program = BackgroundProgram(top.with_name(f"{words[0]}.log"), *SWOOSH_COMMAND, *words, cwd=top, variables=cache)
     program.start()
     return program
 
@@ -182,7 +182,7 @@ def _generate_npm_project(top: Path) -> int:
     (top / ".gitignore").write_text("node_modules\n")
     words = ("npm", "install", "--package-lock-only", "--no-audit")
     if (ended := subprocess.run(words, cwd=top, capture_output=True, text=True, check=False)).returncode:
-        raise Trouble(f"npm could not make a lock file:\n{ended.stderr[-2000:]}")
+        raise ExpectationFailed(f"npm could not make a lock file:\n{ended.stderr[-2000:]}")
     _commit_all(top)
     return len(json.loads((top / "package-lock.json").read_text())["packages"]) - 1
 

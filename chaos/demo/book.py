@@ -19,10 +19,10 @@ from typing import TypeVar
 
 from cluster.agents.home import find_home
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_ports
+from cluster.chaos.result import RunVerdict
 from swoosh.client import Board, Client, Rejected, Unavailable
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 
 PATIENCE_SECONDS = 240.0
 LEASE_SECONDS = 6
@@ -70,7 +70,7 @@ class Book:
     def __init__(self, folder: Path, say: Callable[[str], None]) -> None:
         self.top, self._folder, self._say = folder / "book", folder, say
         self._script = folder / "writer"
-        self._running: list[Program] = []
+        self._running: list[BackgroundProgram] = []
 
     def begin(self) -> None:
         """Make the repository and the script."""
@@ -89,16 +89,16 @@ class Book:
         done = subprocess.run(["git", *words], cwd=self.top, capture_output=True, text=True, check=True)
         return done.stdout.strip()
 
-    def type(self, *words: str, shown: bool = False) -> Program:
+    def type(self, *words: str, shown: bool = False) -> BackgroundProgram:
         """Start a ``swoosh`` command in a terminal of its own."""
         self._say(f"$ swoosh {' '.join(words)}")
         log = None if shown else self._folder / f"{len(self._running)}.log"
         own = {"XDG_CACHE_HOME": str(self._folder / "cache")}
-        self._running.append(Program(log, *SWOOSH, *words, cwd=self.top, variables=own))
+        self._running.append(BackgroundProgram(log, *SWOOSH_COMMAND, *words, cwd=self.top, variables=own))
         self._running[-1].start()
         return self._running[-1]
 
-    def agents(self, *options: str) -> Program:
+    def agents(self, *options: str) -> BackgroundProgram:
         """Start agents."""
         return self.type("agent", "--lease", str(LEASE_SECONDS), *options, "--", str(self._script))
 
@@ -110,14 +110,14 @@ class Book:
             each.close()
 
 
-async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -> Seen:
+async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -> BoardSnapshot:
     """Let the agents write the book, and disturb them. Returns the finished board.
 
     Raises:
-        Trouble: something did not happen in time.
+        ExpectationFailed: something did not happen in time.
     """
     book.begin()
-    port = str(free_ports(3)[0])
+    port = str(find_free_ports(3)[0])
     rules = ("--check", "make test", "--tries", str(TRIES))
     book.type("up", "--nodes", "3", "--port", port, "--tasks", "PLAN.md", *rules, shown=shown)
     home = await find_home(book.top)
@@ -127,7 +127,7 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
     async with Client(joined.endpoints, key=home.key()) as client:
         board = Board(client, joined.project)
 
-        async def until(what: str, found: Callable[[Seen], T | None]) -> T:
+        async def until(what: str, found: Callable[[BoardSnapshot], T | None]) -> T:
             async def look() -> T | None:
                 with suppress(Unavailable, Rejected):
                     return found(await board.read())
@@ -155,13 +155,15 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
         say(f"! sleepy wakes up; it has lost {task}")
 
         # Nothing is merged without the editor. So both changes of the cover rest on the same line, and must conflict.
-        await until("both changes of the cover", lambda seen: seen if set(seen.in_state("DONE")) >= COVER else None)
+        await until(
+            "both changes of the cover", lambda seen: seen if set(seen.list_in_states("DONE")) >= COVER else None
+        )
         book.agents("--review", "--name", "editor")
         return await until("the book", lambda seen: seen if all(t.is_finished for t in seen.tasks.values()) else None)
 
 
-def _held_by(agent: str, seen: Seen) -> str | None:
-    return next((name for name in seen.in_state("CLAIMED") if seen.tasks[name].agent.startswith(agent)), None)
+def _held_by(agent: str, seen: BoardSnapshot) -> str | None:
+    return next((name for name in seen.list_in_states("CLAIMED") if seen.tasks[name].agent.startswith(agent)), None)
 
 
 async def _leader(nodes: LiveCluster) -> str | None:
@@ -175,10 +177,10 @@ def _pid_of(argument: str) -> int:
         with suppress(OSError):
             if argument in process.read_text().split("\0"):
                 return int(process.parent.name)
-    raise Trouble(f"no process has {argument}")
+    raise ExpectationFailed(f"no process has {argument}")
 
 
-async def conduct(folder: Path) -> Ending:
+async def conduct(folder: Path) -> RunVerdict:
     """Play it, and show the history."""
     book = Book(folder, print)
     try:
@@ -189,4 +191,4 @@ async def conduct(folder: Path) -> Ending:
     print(f"\n$ git log {target}\n{book.git('log', '--first-parent', f'--format={HISTORY}', f'main..{target}')}")
     print(f"\n$ git show {target}:contents\n{book.git('show', f'{target}:contents')}")
     print("\nEach task was merged once. Do the same with your own repository: docs/start.md")
-    return Ending.HELD
+    return RunVerdict.HELD

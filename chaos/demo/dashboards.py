@@ -23,7 +23,7 @@ async def conduct(folder: Path) -> None:
     with ExitStack() as stack:
         cluster = stack.enter_context(closing(LiveCluster.create(folder / "cluster", "--windows", "always_open")))
         cluster.start(environment={"SWOOSH_PROJECTS_PER_SIGNER": "0"})
-        await cluster.ready()
+        await cluster.wait_until_ready()
         prometheus = stack.enter_context(closing(Prometheus(folder, cluster.endpoints)))
         prometheus.start()
         print(f"page        {cluster.endpoints[0]}/")
@@ -40,7 +40,7 @@ async def conduct(folder: Path) -> None:
 
 async def propose_for_ever(cluster: LiveCluster, pause: float = 0.2) -> None:
     """Accepted, repeated and refused proposals."""
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         for number in count():
             brief = {"brief": "x", "repository": "https://example.org/x.git", "planned_roles": ["lead"]}
             for _ in range(2):

@@ -19,10 +19,10 @@ from typing import Any
 from chaos.demo import scripted_agent
 from chaos.live.tools import git
 from cluster.agents.home import Home, find_home
-from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_ports
+from cluster.chaos.result import RunVerdict
 from swoosh.client import Accepted, Board, Rejected, Unavailable
-from swoosh.client.tasks import Snapshot
+from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.state import Budget
 
 PATIENCE_SECONDS = 240.0
@@ -34,21 +34,21 @@ OPTIONS = ("--agent", "claude", "--count", "5", "--check", "make test", "--prote
 class Demo:
     """A running `swoosh up`, and the board of its project."""
 
-    def __init__(self, home: Home, up: Program, board: Board) -> None:
+    def __init__(self, home: Home, up: BackgroundProgram, board: Board) -> None:
         self.home, self.up, self.board = home, up, board
 
-    async def until(self, what: str, holds: Callable[[Snapshot], object]) -> None:
+    async def until(self, what: str, holds: Callable[[FullBoardSnapshot], object]) -> None:
         """Wait for a state of the board.
 
         Raises:
-            Trouble: it did not come in time.
+            ExpectationFailed: it did not come in time.
         """
         for _ in range(int(PATIENCE_SECONDS / LOOK_SECONDS)):
             with suppress(Unavailable, Rejected):
                 if holds(await self.board.snapshot()):
                     return
             await _pause(self.up)
-        raise Trouble(f"the demo has waited in vain for {what}")
+        raise ExpectationFailed(f"the demo has waited in vain for {what}")
 
 
 @asynccontextmanager
@@ -57,8 +57,8 @@ async def running(folder: Path, log: Path | None = None, nodes: int = 1) -> Asyn
     project = tomllib.loads(scripted_agent.PROJECT.read_text())
     top = _repository(folder / "links", project["files"])
     own = {"XDG_CACHE_HOME": str(folder / "cache"), "PATH": f"{_programs(folder / 'bin')}:{os.environ['PATH']}"}
-    cluster = ("--nodes", nodes, "--port", free_ports(nodes)[0])
-    up = Program(log, *SWOOSH, "up", *cluster, *OPTIONS, cwd=top, variables=own)
+    cluster = ("--nodes", nodes, "--port", find_free_ports(nodes)[0])
+    up = BackgroundProgram(log, *SWOOSH_COMMAND, "up", *cluster, *OPTIONS, cwd=top, variables=own)
     up.start()
     try:
         home = await find_home(top)
@@ -102,16 +102,16 @@ async def _add(board: Board, tasks: list[dict[str, Any]]) -> None:
         await board.add({name: task[name] for name in members if name in task} for task in tasks),
     ):
         if not isinstance(outcome, Accepted):
-            raise Trouble(f"the demo could not set up its project: {outcome}")
+            raise ExpectationFailed(f"the demo could not set up its project: {outcome}")
 
 
-async def _pause(up: Program) -> None:
+async def _pause(up: BackgroundProgram) -> None:
     if up.exit_code is not None:
-        raise Trouble(f"swoosh up has ended with exit code {up.exit_code}")
+        raise ExpectationFailed(f"swoosh up has ended with exit code {up.exit_code}")
     await asyncio.sleep(LOOK_SECONDS)
 
 
-async def conduct(folder: Path) -> Ending:
+async def conduct(folder: Path) -> RunVerdict:
     """Run the demo until Ctrl-C."""
     async with running(folder) as demo:
         print(f"The agents are scripts, and their costs are made up. The repository is {demo.home.top}", flush=True)

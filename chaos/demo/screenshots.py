@@ -9,9 +9,9 @@ from playwright.async_api import Page, async_playwright
 from chaos.demo.links import Demo, running
 from chaos.live.browser import launch
 from chaos.live.tools import require
-from cluster.agents.page.address import page_url, stored_port, token_of
-from cluster.chaos.result import Ending
-from swoosh.client.tasks import Snapshot
+from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
+from cluster.chaos.result import RunVerdict
+from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.state import TaskState
 
 WIDTH, HEIGHT = 1400, 900
@@ -26,7 +26,7 @@ STATES = {
 """The demo stays like this for two minutes."""
 
 
-def _is_busy(now: Snapshot) -> bool:
+def _is_busy(now: FullBoardSnapshot) -> bool:
     tasks = now.board.tasks
     return all(name in tasks and tasks[name].state == state for name, state in STATES.items())
 
@@ -40,7 +40,7 @@ class Camera:
     async def visit(self, route: str, shown: str) -> None:
         """Go to a place on the page, and wait for this text."""
         home = self._demo.home
-        await self.page.goto(page_url(stored_port(home) or 0, token_of(home), route))
+        await self.page.goto(build_page_url(read_stored_port(home) or 0, load_or_create_token(home), route))
         await self.page.get_by_text(shown).first.wait_for()
 
     async def take(self, name: str) -> None:
@@ -77,7 +77,7 @@ async def _take_all(demo: Demo, camera: Camera) -> None:
     await camera.take("page-statechart")
 
 
-async def conduct(target: Path, folder: Path) -> Ending:
+async def conduct(target: Path, folder: Path) -> RunVerdict:
     """Run the demo in ``folder``, and write the pictures into ``target``."""
     require("chromium")
     async with running(folder, folder / "up.log", nodes=3) as demo, async_playwright() as playwright:
@@ -85,4 +85,4 @@ async def conduct(target: Path, folder: Path) -> Ending:
         page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, reduced_motion="reduce")
         await _take_all(demo, Camera(demo, page, target))
         await browser.close()
-    return Ending.HELD
+    return RunVerdict.HELD

@@ -26,7 +26,7 @@ from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, WebhookReader
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import PlanError
-from cluster.agents.policy.plans.validation import validate
+from cluster.agents.policy.plans.validation import validate_plans
 from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, audit_history
 from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import format_audit
@@ -37,8 +37,8 @@ from cluster.raft import wire
 from cluster.raft.journal import check_row
 from cluster.runtime import exits
 from cluster.security import bearer_tokens
-from cluster.security.bearer_tokens import Access, Provider, shared_secret
-from cluster.security.certificates import not_after
+from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider, build_shared_secret_key
+from cluster.security.certificates import get_latest_expiry
 from cluster.security.secret_files import SecretError
 from cluster.storage import backup, history
 from cluster.storage.kv import Family
@@ -107,7 +107,7 @@ def _entries() -> list[bytes]:
 
 
 def _proposals() -> list[bytes]:
-    items = [item for data in _entries() for item in entry.decode(data).items]
+    items = [item for data in _entries() for item in entry.decode_entry(data).items]
     return [item.sent for item in items if isinstance(item, entry.ProposalItem)]
 
 
@@ -178,8 +178,10 @@ def _votes() -> list[bytes]:
 
 
 def _identify(token: str) -> object:
-    access = Access(provider=Provider(keys=(shared_secret("a secret that two share, long enough"),)))
-    return bearer_tokens.identify(access, token, 1_800_000_000)
+    access = BearerAccessConfig(
+        provider=JwtProvider(keys=(build_shared_secret_key("a secret that two share, long enough"),))
+    )
+    return bearer_tokens.identify_caller(access, token, 1_800_000_000)
 
 
 def _configuration() -> list[bytes]:
@@ -220,14 +222,14 @@ def _signed_body(body: bytes) -> object:
 PARSERS = {
     "message of a node": Parser(wire.decode, _messages, (wire.WireError,)),
     "hello of a node": Parser(wire.decode_hello, _hellos, (wire.WireError,)),
-    "log entry": Parser(entry.decode, _entries),
+    "log entry": Parser(entry.decode_entry, _entries),
     "row of the log": Parser(
         partial(check_row, Family.LOG, bytes(8)), lambda: [bytes(12) + each for each in _entries()]
     ),
     "manifest of a snapshot": Parser(
-        snapshot.decode, lambda: [snapshot.encode(snapshot.describe(_solo().machine, hlc.HLC(0, 0)))]
+        snapshot.decode_manifest, lambda: [snapshot.encode(snapshot.build_manifest(_solo().machine, hlc.HLC(0, 0)))]
     ),
-    "genesis": Parser(genesis.decode, lambda: [genesis.encode(_solo().genesis)]),
+    "genesis": Parser(genesis.decode_genesis, lambda: [genesis.encode(_solo().genesis)]),
     "offer of a snapshot": Parser(
         _file(lambda path: _place(path.parents[1]).current_offer(), f"incoming/{OFFER_NAME}"),
         lambda: [msgspec.json.encode(backup.read_contents(BACKUP).offer)],
@@ -236,7 +238,7 @@ PARSERS = {
         _file(lambda path: _place(path.parent).ready_manifest(), READY_NAME),
         lambda: [msgspec.json.encode(ReadyMarker(backup.read_contents(BACKUP).offer.manifest, "store-1"))],
     ),
-    "record": Parser(wal.decode, _records),
+    "record": Parser(wal.decode_wal_record, _records),
     "stored object": Parser(decode_object, _records),
     "state in the history": Parser(_zipped(_file(_state_of_history, "state.gz")), _states_of_history),
     "backup": Parser(_file(backup.verify_backup), lambda: [BACKUP.read_bytes()]),
@@ -245,32 +247,34 @@ PARSERS = {
     ),
     "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.read_contents(BACKUP))]),
     "JSON of a request": Parser(canonical.parse, _proposals),
-    "proposal": Parser(lambda data: proposal.normal(proposal.decode(data)), _proposals, OF_THE_REDUCER),
-    "fact": Parser(facts.decode, _facts, OF_THE_REDUCER),
-    "time": Parser(_text(hlc.parse_time), lambda: [b"2026-12-22T03:20:15.409+00:00", b"2026-12-22T03:20:15Z"]),
+    "proposal": Parser(
+        lambda data: proposal.normalize_proposal(proposal.decode_proposal(data)), _proposals, OF_THE_REDUCER
+    ),
+    "fact": Parser(facts.decode_fact, _facts, OF_THE_REDUCER),
+    "time": Parser(_text(hlc.parse_timestamp), lambda: [b"2026-12-22T03:20:15.409+00:00", b"2026-12-22T03:20:15Z"]),
     "logical time": Parser(_text(hlc.HLC.parse), lambda: [b"2026-12-22T03:20:15.409+00:00#0"]),
-    "name of a signer": Parser(_text(principal.key_of), lambda: [b"hmmm:pubkey:ed25519:" + b"ab" * 32]),
+    "name of a signer": Parser(_text(principal.parse_public_key), lambda: [b"hmmm:pubkey:ed25519:" + b"ab" * 32]),
     "chart": Parser(_text(load_chart), lambda: [(ROOT / "statechart.yaml").read_bytes()]),
     "configuration": Parser(
-        _file(lambda path: config.load(path, {}), "swoosh.toml"), _configuration, (config.Misconfigured,)
+        _file(lambda path: config.load_config(path, {}), "swoosh.toml"), _configuration, (config.Misconfigured,)
     ),
     "vote": Parser(_json(hmmm_votes.parse_message), _votes),
-    "token": Parser(_text(_identify), lambda: [f"Bearer {JWT}".encode()], (bearer_tokens.Unknown,)),
+    "token": Parser(_text(_identify), lambda: [f"Bearer {JWT}".encode()], (bearer_tokens.InvalidTokenError,)),
     "service tokens": Parser(
-        _text(bearer_tokens.service_tokens),
+        _text(bearer_tokens.parse_service_tokens),
         lambda: [b"a-long-enough-token-of-a-service ada operator,agent\n# a comment\n"],
         (SwooshError, SecretError, config.Misconfigured, ValueError),
     ),
     "keys of an identity provider": Parser(
-        bearer_tokens.key_set,
+        bearer_tokens.parse_key_set,
         lambda: [b'{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'],
         (SwooshError, ValueError),
     ),
     "certificate": Parser(
-        not_after, lambda: [b"-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"], (ValueError,)
+        get_latest_expiry, lambda: [b"-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"], (ValueError,)
     ),
     "list of tasks": Parser(
-        _text(lambda text: validate([parse_plan(text, "plan")])),
+        _text(lambda text: validate_plans([parse_plan(text, "plan")])),
         lambda: [
             b"# Plan\n\n- [ ] one {#a files=x.py}\n  more\n  - [x] two\n\n1. [ ] three {#c after=a priority=1}\n",
             b"## Phase 1\n- [ ] T001 [P] one in a/b.py\n- [ ] T002 two (depends on T001)\n\nT001 blocks T002\n",
@@ -293,9 +297,9 @@ PARSERS = {
 def fault(parser: Parser, data: bytes) -> Exception | None:
     """What a parser raised that is none of its refusals, or None."""
     try:
-        with exits.raised():
+        with exits.raise_instead_of_exiting():
             parser.read(data)
-    except exits.Stopped:
+    except exits.FatalExit:
         return None
     except parser.refusals:
         return None

@@ -5,6 +5,23 @@ faults, and judges what happened.
 """
 
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Program, Trouble, Unfit, free_base_port, free_port, is_free, swoosh
+from cluster.chaos.programs import (
+    BackgroundProgram,
+    ExpectationFailed,
+    UnsupportedOnMachine,
+    find_free_base_port,
+    find_free_port,
+    is_port_free,
+    swoosh,
+)
 
-__all__ = ["LiveCluster", "Program", "Trouble", "Unfit", "free_base_port", "free_port", "is_free", "swoosh"]
+__all__ = [
+    "BackgroundProgram",
+    "ExpectationFailed",
+    "LiveCluster",
+    "UnsupportedOnMachine",
+    "find_free_base_port",
+    "find_free_port",
+    "is_port_free",
+    "swoosh",
+]

@@ -16,7 +16,7 @@ def certificate(cluster_id: str, project: str, council: Mapping[str, Any], voter
     votes = [
         {
             "voter": key.principal,
-            "vote": quorum.APPROVE,
+            "vote": quorum.APPROVE_MOTION,
             "signature": key.sign_vote(cluster_id, project, election, held),
         }
         for key in voters

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from cluster.standins.backbeat import Span
+from cluster.standins.backbeat import BeatPhase
 from swoosh.chart import Chart
 from swoosh.wal import WalRecord
 
@@ -27,12 +27,12 @@ class Kept(NamedTuple):
     violations: tuple[str, ...]
 
 
-def judge(records: Iterable[WalRecord], played: Sequence[Span], chart: Chart) -> Kept:
+def judge(records: Iterable[WalRecord], played: Sequence[BeatPhase], chart: Chart) -> Kept:
     """Compare the records of a project with ``played``, the spans in order, without gaps."""
     accepted: Counter[str] = Counter()
     violations: list[str] = []
     for record in records:
-        row = chart.of(record.project).transitions[record.transition_name]
+        row = chart.get_statechart(record.project).transitions[record.transition_name]
         if row.window is not None:
             accepted[row.window] += 1
             violations += [f"{_place(record)}: {fault}" for fault in _faults(row.window, record, played)]
@@ -43,7 +43,7 @@ def _place(record: WalRecord) -> str:
     return f"{record.project} seq {record.seq}, {record.transition_name} in {record.window_id}"
 
 
-def _faults(window_class: str, record: WalRecord, played: Sequence[Span]) -> Iterator[str]:
+def _faults(window_class: str, record: WalRecord, played: Sequence[BeatPhase]) -> Iterator[str]:
     outcomes = [outcome for outcome in record.guard_outcomes if outcome.name == "window_open"]
     if len(outcomes) != 1 or not outcomes[0].ok or not outcomes[0].facts:
         yield f"its window guard says {outcomes}"

@@ -21,16 +21,16 @@ from chaos.live.run import world
 from chaos.live.scripted import ARTIFACT, PLAN, PROJECT, ROLES, TASKS, ScriptedProject
 from chaos.live.tools import require
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import Do, Plan, Step, To
-from cluster.chaos.result import Ending
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan
+from cluster.chaos.result import RunVerdict
 from cluster.config import packaged_chart
 from cluster.providers.beats import PHASES
 from cluster.runtime.clock import SystemClock
-from cluster.standins.backbeat import Score, Span
+from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase
 from swoosh.client import Refused
 from swoosh.wal import WalRecord
 
-SCORE = Score(tempo_bpm=150.0, bar=4, jitter=0.3, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8)
+SCORE = BackbeatSimulationSettings(tempo_bpm=150.0, bar=4, jitter=0.3, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8)
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -46,24 +46,24 @@ class Result(msgspec.Struct, frozen=True):
     violations: tuple[str, ...]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """INVALID unless every class accepted something and a window guard refused something."""
         if self.violations:
-            return Ending.VIOLATED
+            return RunVerdict.VIOLATED
         tested = all(self.accepted.get(name) for name in CLASSES) and any(self.closed.values())
-        return Ending.HELD if tested else Ending.INVALID
+        return RunVerdict.HELD if tested else RunVerdict.INVALID
 
 
 class TimedProject(ScriptedProject):
     """The project, and the beats sent so far."""
 
-    def __init__(self, cluster: LiveCluster, played: Sequence[Span]) -> None:
+    def __init__(self, cluster: LiveCluster, played: Sequence[BeatPhase]) -> None:
         super().__init__(cluster)
         self.played = played
         self.closed: Counter[str] = Counter()
 
     @property
-    def begun(self) -> list[Span]:
+    def begun(self) -> list[BeatPhase]:
         """What has begun until now."""
         now_ms = SystemClock().wall_us() // 1000
         return [span for span in self.played if span.from_ms <= now_ms]
@@ -91,15 +91,18 @@ class TimedProject(ScriptedProject):
         return self.begun[-1].window if window and self.begun else ""
 
 
-async def conduct(beats: int, score: Score, directory: Path) -> Result:
+async def conduct(beats: int, score: BackbeatSimulationSettings, directory: Path) -> Result:
     """Run once in an empty directory.
 
     Raises:
         Unfit: nats-server is not installed.
     """
     require("nats-server")
-    played: list[Span] = []
-    faults = (Step(do=Do.STOP_BROKER, hold=0.0), Step(do=Do.KILL, to=To.LEADER, hold=0.0))
+    played: list[BeatPhase] = []
+    faults = (
+        FaultStep(do=FaultKind.STOP_BROKER, hold=0.0),
+        FaultStep(do=FaultKind.KILL, to=FaultTarget.LEADER, hold=0.0),
+    )
     plan = Plan(why="Nodes keep the windows of a broker.", steps=faults)
     async with world(plan, directory, windows="backbeat", score=score, span=played.append) as nemesis:
         nemesis.cluster.start()
@@ -112,9 +115,9 @@ async def conduct(beats: int, score: Score, directory: Path) -> Result:
             for third, fault in enumerate((*faults, None), start=1):
                 await _loop_until(project, first + beats * third // 3)
                 if fault is not None:
-                    await nemesis.once(fault)
+                    await nemesis.run_step_once(fault)
                     await project.follow()
-            await nemesis.cluster.agreed()
+            await nemesis.cluster.wait_for_agreement()
             return await _result(project, score)
         finally:
             await project.close()
@@ -150,7 +153,7 @@ async def _loop_once(project: TimedProject) -> None:
     await project.act("proposer", "EXECUTION_NEXT_WINDOW", {}, "plan")
 
 
-async def _result(project: TimedProject, score: Score) -> Result:
+async def _result(project: TimedProject, score: BackbeatSimulationSettings) -> Result:
     records = msgspec.convert(await project.records(), list[WalRecord])
     kept = judge(records, project.played, packaged_chart())
     tempi = [span.tempo_bpm for span in project.played]

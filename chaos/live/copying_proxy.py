@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from chaos.live.outside import DEPLOY
 from chaos.live.tools import lacks
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import LOOPBACK, SWOOSH, Program, free_ports
+from cluster.chaos.programs import LOOPBACK, SWOOSH_COMMAND, BackgroundProgram, find_free_ports
 
 Kind = Literal["haproxy", "nginx"]
 KINDS: tuple[Kind, ...] = get_args(Kind)
@@ -27,7 +27,7 @@ class Legacy:
     """A simulated WHOOSH (``behind``), and a proxy before it that copies requests (``url``)."""
 
     def __init__(self, directory: Path, nodes: Sequence[str], kind: Kind) -> None:
-        port, *_ = free_ports(3)
+        port, *_ = find_free_ports(3)
         self.url, self.behind = (f"http://{LOOPBACK}:{port + place}" for place in (1, 0))
         self.copies = f"http://{LOOPBACK}:{port + 2}" if kind == "haproxy" else None
         """Where the proxy passes requests on to a node that it has found alive; None if it does not look."""
@@ -41,7 +41,7 @@ class Legacy:
     def compare_in(self, cluster: LiveCluster) -> None:
         """Tell the nodes, which do not run yet, where WHOOSH is and who sends copies."""
         for node in cluster.nodes:
-            config = cluster.home(node) / "swoosh.toml"
+            config = cluster.get_node_directory(node) / "swoosh.toml"
             config.write_text(f'{trusting(config.read_text())}\n[whoosh]\nlegacy_url = "{self.behind}"\n{_ALLOWED}')
 
     def stop(self) -> None:
@@ -55,12 +55,14 @@ def trusting(text: str) -> str:
     return text.replace("[http]", '[http]\ntrusted_proxies = ["127.0.0.0/8"]', 1)
 
 
-def simulated(directory: Path, port: int) -> Program:
+def simulated(directory: Path, port: int) -> BackgroundProgram:
     """A simulated WHOOSH."""
-    return Program(directory / "whoosh.log", *SWOOSH, "simulate", "whoosh", "--port", port, ports=[port])
+    return BackgroundProgram(
+        directory / "whoosh.log", *SWOOSH_COMMAND, "simulate", "whoosh", "--port", port, ports=[port]
+    )
 
 
-def proxy(kind: Kind, directory: Path, port: int, whoosh: str, nodes: Sequence[str]) -> Program:
+def proxy(kind: Kind, directory: Path, port: int, whoosh: str, nodes: Sequence[str]) -> BackgroundProgram:
     """A proxy before a WHOOSH, with all its files in ``directory``. It uses the next port as well."""
     directory.mkdir()
     behind, members = urlsplit(whoosh).netloc, [urlsplit(node).netloc for node in nodes]
@@ -81,4 +83,4 @@ def proxy(kind: Kind, directory: Path, port: int, whoosh: str, nodes: Sequence[s
         (directory / "nginx.conf").write_text(f"{main}http {{ access_log off; {temporary} include {name}; }}\n")
         variables, command = {}, ("nginx", "-p", directory, "-c", directory / "nginx.conf", "-g", "daemon off;")
     (directory / name).write_text(text)
-    return Program(directory / "log", *command, ports=[port], variables=variables)
+    return BackgroundProgram(directory / "log", *command, ports=[port], variables=variables)

@@ -17,16 +17,16 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from chaos.live.ballot import certificate
-from cluster.chaos.checker.history import Attempt, Read, Verdict
-from cluster.chaos.checker.recording import Journal
+from cluster.chaos.checker.history import Attempt, ProposalVerdict, Read
+from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
 from swoosh import canonical, hlc, quorum
 from swoosh.client import Key, retry
-from swoosh.client.transport import HttpTransport, Lost, NotSent, Reply
-from swoosh.hashing import GENESIS, digest
+from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, ResponseLost
+from swoosh.hashing import GENESIS_STATE_HASH, digest
 from swoosh.hlc import HLC
-from swoosh.proposal import PREVIOUS, inputs_hash
-from swoosh.state import GENESIS_HASH
+from swoosh.proposal import PREVIOUS_STATE_REF, inputs_hash
+from swoosh.state import EMPTY_PROJECT_STATE_HASH
 
 AGENTS = ("agent-1", "agent-2", "agent-3")
 ELECTORS = ("elector-1", "elector-2", "elector-3")
@@ -67,8 +67,8 @@ class Sending(NamedTuple):
 class Picture:
     """The callers' view of one project. If ``regions`` is None, the next caller must read the state again."""
 
-    head: str = GENESIS
-    hlc: HLC = hlc.ZERO
+    head: str = GENESIS_STATE_HASH
+    hlc: HLC = hlc.ZERO_HLC
     regions: dict[str, Any] | None = None
     known_heads: list[str] = field(default_factory=list)
     callers: int = 0
@@ -76,15 +76,17 @@ class Picture:
 
     @property
     def exists(self) -> bool:
-        return self.head != GENESIS
+        return self.head != GENESIS_STATE_HASH
 
 
 class Crowd:
     """So many ``callers`` at a time, on a few projects. They send at least ``proposals``."""
 
-    def __init__(self, cluster: LiveCluster, journal: Journal, callers: int, seed: int = 0, proposals: int = 0) -> None:
+    def __init__(
+        self, cluster: LiveCluster, journal: HistoryJournal, callers: int, seed: int = 0, proposals: int = 0
+    ) -> None:
         self.cluster_id, self.nodes, self._journal = cluster.cluster_id, cluster.nodes, journal
-        self._keys = {name: cluster.key(name) for name in SIGNERS}
+        self._keys = {name: cluster.load_key(name) for name in SIGNERS}
         self.proposals, self.seed = proposals, seed
         self.sent = 0
         self._callers = [random.Random(f"{seed}/{number}") for number in range(callers)]
@@ -143,7 +145,7 @@ class Crowd:
 
     def _stale(self, project: str, name: str, chance: random.Random) -> Sending:
         """Propose on a state that is no longer HEAD."""
-        heads = self._pictures[project].known_heads or [GENESIS]
+        heads = self._pictures[project].known_heads or [GENESIS_STATE_HASH]
         return self._one(project, name, chance.choice(self._legal(project, chance)), head=chance.choice(heads))
 
     def _late(self, project: str, name: str, chance: random.Random) -> Sending:
@@ -196,10 +198,10 @@ class Crowd:
         """Propose several transitions under one signature, each on the state that the previous one produces."""
         turn = [Move("CONTROL_PAUSED", {"reason": "batch"}), Move("CONTROL_RESUMED", {"reason": "batch"})]
         picture, moves = self._pictures[project], (turn * BATCH_MAX)[: chance.randint(2, BATCH_MAX)]
-        heads = [picture.head, *[PREVIOUS] * (len(moves) - 1)]
+        heads = [picture.head, *[PREVIOUS_STATE_REF] * (len(moves) - 1)]
         documents, last = [], picture.hlc
         for move, head in zip(moves, heads, strict=True):
-            last = hlc.merge(_now_ms(), last)
+            last = hlc.compute_next_hlc(_now_ms(), last)
             key = self._key(project, name)
             documents.append(self._document(project, move, head, str(last), key, self._keys["operator"]))
         body = canonical.encode(self._keys["operator"].sign_batch(documents, self.cluster_id))
@@ -218,7 +220,7 @@ class Crowd:
     ) -> Sending:
         """One signed proposal. Its default HEAD is the last one that the callers know."""
         picture = self._pictures[project]
-        stamp = stamp or str(hlc.merge(_now_ms(), picture.hlc))
+        stamp = stamp or str(hlc.compute_next_hlc(_now_ms(), picture.hlc))
         signer = self._keys[move.signer]
         document = self._document(project, move, head or picture.head, stamp, key or self._key(project, name), signer)
         signed = self._keys[signature_of or move.signer].sign_proposal(document, self.cluster_id)
@@ -312,20 +314,20 @@ class Crowd:
             try:
                 reply = await self._request("POST", node, sending.path, sending.body)
                 verdicts = self._heard(sending, node, start, reply)
-            except NotSent:
-                verdicts = [Verdict.NOT_ADMITTED]
-            except Lost:
-                verdicts = [Verdict.UNKNOWN] * len(sending.proposals)
+            except RequestNotSent:
+                verdicts = [ProposalVerdict.NOT_ADMITTED]
+            except ResponseLost:
+                verdicts = [ProposalVerdict.UNKNOWN] * len(sending.proposals)
                 self._note(sending, node, start, verdicts, [{}] * len(verdicts))
-            if not {Verdict.NOT_ADMITTED, Verdict.UNKNOWN} & set(verdicts):
+            if not {ProposalVerdict.NOT_ADMITTED, ProposalVerdict.UNKNOWN} & set(verdicts):
                 return
-            if Verdict.UNKNOWN in verdicts and chance.random() < DOUBT_SHARE:
+            if ProposalVerdict.UNKNOWN in verdicts and chance.random() < DOUBT_SHARE:
                 return
             await asyncio.sleep(pause * (0.5 + chance.random()))
             pause = min(2 * pause, 0.5)
 
-    def _heard(self, sending: Sending, node: str, start: float, reply: Reply) -> list[Verdict]:
-        document = retry.problem(reply)
+    def _heard(self, sending: Sending, node: str, start: float, reply: HttpReply) -> list[ProposalVerdict]:
+        document = retry.parse_error_body(reply)
         answers = document.get("outcomes") if sending.path == "/transitions" else [document | {"status": reply.status}]
         if answers is None:
             answers = [document | {"status": reply.status}] * len(sending.proposals)
@@ -336,7 +338,7 @@ class Crowd:
         return verdicts
 
     def _note(
-        self, sending: Sending, node: str, start: float, verdicts: list[Verdict], answers: list[dict[str, Any]]
+        self, sending: Sending, node: str, start: float, verdicts: list[ProposalVerdict], answers: list[dict[str, Any]]
     ) -> None:
         end = time.monotonic()
         for proposal, verdict, answer in zip(sending.proposals, verdicts, answers, strict=True):
@@ -353,16 +355,16 @@ class Crowd:
                 state_pre_hash=answer.get("state_pre_hash", ""),
                 state_post_hash=answer.get("state_post_hash", ""),
                 seq=answer.get("seq", 0),
-                head="" if verdict is Verdict.ACCEPTED else answer.get("state_hash", ""),
+                head="" if verdict is ProposalVerdict.ACCEPTED else answer.get("state_hash", ""),
             )
             self._journal.add(attempt)
 
-    def _learn(self, picture: Picture, verdict: Verdict, answer: dict[str, Any]) -> None:
+    def _learn(self, picture: Picture, verdict: ProposalVerdict, answer: dict[str, Any]) -> None:
         """Note the new HEAD after a transition from the known one. After most answers, the state must be read again."""
-        if verdict is Verdict.REFUSED and answer.get("state_hash") == picture.head:
+        if verdict is ProposalVerdict.REFUSED and answer.get("state_hash") == picture.head:
             return
         picture.regions = None
-        if verdict is Verdict.ACCEPTED and not answer["duplicate"] and answer["state_pre_hash"] == picture.head:
+        if verdict is ProposalVerdict.ACCEPTED and not answer["duplicate"] and answer["state_pre_hash"] == picture.head:
             picture.head, picture.hlc = answer["state_post_hash"], HLC.parse(answer["hlc"])
             picture.known_heads.append(picture.head)
 
@@ -372,12 +374,12 @@ class Crowd:
         start = time.monotonic()
         try:
             reply = await self._request("GET", node, f"/state?project={project}&projection={REGIONS}", None)
-        except (NotSent, Lost):
+        except (RequestNotSent, ResponseLost):
             return
-        document = retry.problem(reply)
+        document = retry.parse_error_body(reply)
         picture = self._pictures[project]
         if reply.status == 404:
-            self._journal.add(Read(project, node, start, time.monotonic(), GENESIS_HASH))
+            self._journal.add(Read(project, node, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
         elif reply.status == 200:
             self._journal.add(Read(project, node, start, time.monotonic(), document["state_hash"]))
             picture.head, picture.regions = document["state_hash"], document["projection"]
@@ -407,10 +409,10 @@ class Crowd:
         body_bytes = canonical.encode(key.sign_fact(fact, self.cluster_id))
         try:
             await self._request("POST", chance.choice(list(self.nodes)), "/admin/facts", body_bytes)
-        except (NotSent, Lost):
+        except (RequestNotSent, ResponseLost):
             return
 
-    async def _request(self, method: str, node: str, path: str, body: bytes | None) -> Reply:
+    async def _request(self, method: str, node: str, path: str, body: bytes | None) -> HttpReply:
         return await self._transport.request(
             method, self.nodes[node] + path, headers=_JSON if body else {}, body=body, timeout=ATTEMPT_SECONDS
         )
@@ -436,14 +438,14 @@ _SHARES: dict[Callable[[Crowd, str, str, random.Random], Sending], int] = {
 _KINDS, _WEIGHTS = list(_SHARES), list(_SHARES.values())
 
 
-def _verdict(answer: Mapping[str, Any]) -> Verdict:
+def _verdict(answer: Mapping[str, Any]) -> ProposalVerdict:
     """The verdict in an answer. As in swoosh/client/retry.py, "not admitted" only counts if a node says so."""
     status = answer["status"]
     if status < 300:
-        return Verdict.ACCEPTED
+        return ProposalVerdict.ACCEPTED
     if status in (408, 429) or (status == 503 and answer.get("admitted") is False):
-        return Verdict.NOT_ADMITTED
-    return Verdict.UNKNOWN if status >= 500 else Verdict.REFUSED
+        return ProposalVerdict.NOT_ADMITTED
+    return ProposalVerdict.UNKNOWN if status >= 500 else ProposalVerdict.REFUSED
 
 
 def _now_ms() -> int:

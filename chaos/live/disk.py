@@ -20,8 +20,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from cluster.chaos.plan import File
-from cluster.chaos.programs import Unfit
+from cluster.chaos.plan import StoreFileKind
+from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.storage.snapshot_install import CURRENT_NAME, current_store_path
 
 SHUTDOWN = (2 << 30) | (4 << 16) | (ord("X") << 8) | 125
@@ -41,7 +41,7 @@ class Disk:
         self.home = home
         self._image = home.with_name(f"{home.name}.ext4")
         if os.geteuid():
-            raise Unfit("mounting a disk needs root")
+            raise UnsupportedOnMachine("mounting a disk needs root")
         with self._image.open("wb") as file:
             file.truncate(size_mb << 20)
         aside = home.with_name(f"{home.name}.before")
@@ -51,7 +51,7 @@ class Disk:
             run("mkfs.ext4", "-q", "-F", "-m", "0", str(self._image))
             self._mount()
         except (OSError, subprocess.CalledProcessError) as error:
-            raise Unfit(f"loop-mounted ext4: {getattr(error, 'stderr', None) or error}") from None
+            raise UnsupportedOnMachine(f"loop-mounted ext4: {getattr(error, 'stderr', None) or error}") from None
         shutil.copytree(aside, home, dirs_exist_ok=True)
         run("sync", "-f", str(home))
         shutil.rmtree(aside)
@@ -147,32 +147,32 @@ def failing_sync_library(directory: Path) -> Path:
     """Build the library that makes syncs slow or fail.
 
     Raises:
-        Unfit: no compiler.
+        UnsupportedOnMachine: no compiler.
     """
     library = directory / "failsync.so"
     try:
         run("gcc", "-shared", "-fPIC", "-O2", "-o", str(library), str(SHIM), "-ldl")
     except (OSError, subprocess.CalledProcessError) as error:
-        raise Unfit(f"building {SHIM.name}: {getattr(error, 'stderr', None) or error}") from None
+        raise UnsupportedOnMachine(f"building {SHIM.name}: {getattr(error, 'stderr', None) or error}") from None
     return library
 
 
 # --- damage -----------------------------------------------------------------------------------------------------------
 
 _PLACES = {
-    File.SST: "*.sst",
-    File.WAL: "*.log",
-    File.MANIFEST: "MANIFEST-*",
-    File.CURRENT: "CURRENT",
-    File.WITNESS: "../witness",
+    StoreFileKind.SST: "*.sst",
+    StoreFileKind.WAL: "*.log",
+    StoreFileKind.MANIFEST: "MANIFEST-*",
+    StoreFileKind.CURRENT: "CURRENT",
+    StoreFileKind.WITNESS: "../witness",
 }
 
 
-def flip(home: Path, kind: File, chance: random.Random) -> str:
+def flip(home: Path, kind: StoreFileKind, chance: random.Random) -> str:
     """Flip one bit of the largest file of a class. Returns a description.
 
     Raises:
-        Unfit: the node has no such file with anything in it.
+        UnsupportedOnMachine: the node has no such file with anything in it.
     """
     path = _largest(home, kind)
     data = bytearray(path.read_bytes())
@@ -182,11 +182,11 @@ def flip(home: Path, kind: File, chance: random.Random) -> str:
     return f"bit {bit} of byte {position} of {len(data)} in {path.name}"
 
 
-def cut_tail(home: Path, kind: File, chance: random.Random) -> str:
+def cut_tail(home: Path, kind: StoreFileKind, chance: random.Random) -> str:
     """Remove up to half of the written bytes from the end of the largest file of a class. Returns a description.
 
     Raises:
-        Unfit: the node has no such file with anything in it.
+        UnsupportedOnMachine: the node has no such file with anything in it.
     """
     path = _largest(home, kind)
     written = len(path.read_bytes().rstrip(b"\0"))
@@ -195,10 +195,10 @@ def cut_tail(home: Path, kind: File, chance: random.Random) -> str:
     return f"the last {lost} of {written} bytes of {path.name}"
 
 
-def _largest(home: Path, kind: File) -> Path:
+def _largest(home: Path, kind: StoreFileKind) -> Path:
     files = [path for path in current_store_path(home).glob(_PLACES[kind]) if path.stat().st_size]
     if not files:
-        raise Unfit(f"no {kind} file with anything in it")
+        raise UnsupportedOnMachine(f"no {kind} file with anything in it")
     return max(files, key=lambda file: file.stat().st_size)
 
 

@@ -20,14 +20,14 @@ from chaos.live.nemesis import Nemesis
 from chaos.live.outside import Haproxy
 from chaos.live.tools import require
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import Do, Step, To
-from cluster.chaos.result import Ending
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget
+from cluster.chaos.result import RunVerdict
 
 CALLERS = 32
 CALM_SECONDS = 2.0
 FAULTS = {
-    "kill": Step(do=Do.KILL, to=To.LEADER, after=CALM_SECONDS, hold=2.0),
-    "restart": Step(do=Do.STOP, to=To.IN_TURN, after=CALM_SECONDS, hold=0.0),
+    "kill": FaultStep(do=FaultKind.KILL, to=FaultTarget.LEADER, after=CALM_SECONDS, hold=2.0),
+    "restart": FaultStep(do=FaultKind.STOP, to=FaultTarget.IN_TURN, after=CALM_SECONDS, hold=0.0),
 }
 
 
@@ -44,9 +44,9 @@ class Result(msgspec.Struct, frozen=True):
     violations: tuple[str, ...]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Every request succeeded and counts once."""
-        return Ending.VIOLATED if self.violations else Ending.HELD
+        return RunVerdict.VIOLATED if self.violations else RunVerdict.HELD
 
 
 async def tried(cluster: LiveCluster, crowd: Crowd, fault: str, times: int) -> Result:
@@ -59,7 +59,7 @@ async def tried(cluster: LiveCluster, crowd: Crowd, fault: str, times: int) -> R
     finally:
         done.set()
         await working
-    await cluster.agreed()
+    await cluster.wait_for_agreement()
     calls = crowd.calls
     on_record = await legacy.applied(cluster.endpoints[0], calls)
     return Result(
@@ -98,7 +98,7 @@ async def conduct(fault: str, times: int, directory: Path) -> Result:
     balancer = Haproxy.of_nodes(directory, cluster.endpoints)
     try:
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         balancer.start()
         return await tried(cluster, Crowd(balancer.url, legacy.proposal, CALLERS), fault, times)
     finally:

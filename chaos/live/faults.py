@@ -16,11 +16,11 @@ from typing import NamedTuple
 
 from chaos.live.nemesis import HOUR_MS, Nemesis
 from chaos.live.run import world
-from cluster.chaos.faults import Fault
+from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import Do, File, Plan, Step, To
-from cluster.chaos.programs import Unfit
-from cluster.cli.inspect import STATUS_SECONDS, Verdict, known_members, survey
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, StoreFileKind
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.cli.inspect import STATUS_TIMEOUT_SECONDS, ClusterHealth, fetch_member_reports, survey_endpoints
 from cluster.runtime.exits import ExitCode
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "faults.md"
@@ -43,55 +43,89 @@ class Row(NamedTuple):
     """A line of the table. ``names``: what the other node must say; by default anything."""
 
     name: str
-    step: Step
+    step: FaultStep
     ending: str
     help: str
     names: str = ""
 
 
-def _row(name: str, do: Do, ending: str, help: str, names: str = "", to: To = To.FOLLOWER, **how: object) -> Row:
-    return Row(name, Step(do=do, to=to, **how), ending, help, names)  # type: ignore[arg-type]
+def _row(
+    name: str,
+    do: FaultKind,
+    ending: str,
+    help: str,
+    names: str = "",
+    to: FaultTarget = FaultTarget.FOLLOWER,
+    **how: object,
+) -> Row:
+    return Row(name, FaultStep(do=do, to=to, **how), ending, help, names)  # type: ignore[arg-type]
 
 
 STARTS, CLOCKS, CERTIFICATES = "a-node-does-not-start", "a-clock-is-wrong", "a-certificate-expires"
 STORES, LOST, DISKS = "a-store-is-damaged-or-too-old", "a-machine-is-lost", "a-disk-is-slow-or-full"
 ROWS = (
-    _row("a follower is killed", Do.KILL, "it is started again", STARTS),
-    _row("the leader is killed", Do.KILL, "it is started again", STARTS, to=To.LEADER),
-    _row("a follower freezes", Do.PAUSE, "it resumes", "no-leader"),
-    _row("the leader freezes", Do.PAUSE, "it resumes", "no-leader", to=To.LEADER),
-    _row("two nodes are killed", Do.KILL, "both are started again", "no-leader", to=To.MAJORITY),
-    _row("a node is cut off", Do.ISOLATE, "it is reconnected", "no-leader"),
-    _row("a clock is an hour ahead", Do.CLOCK, "it is corrected", CLOCKS, "clock of", offset_ms=HOUR_MS),
-    _row("all clocks jump an hour ahead", Do.CLOCK, "they are corrected", CLOCKS, to=To.ALL, offset_ms=HOUR_MS),
-    _row("a disk is nearly full", Do.LOW_DISK, "it has space", DISKS, "low disk"),
-    _row("a disk becomes read-only", Do.READ_ONLY, "it is mounted again", DISKS),
-    _row("a certificate expires in 20 days", Do.CERTIFICATE, "it is renewed", CERTIFICATES, "expires"),
-    _row("a certificate has expired", Do.CERTIFICATE, "it is renewed", CERTIFICATES, "expired", days=-2),
-    _row("a file of a store is damaged", Do.FLIP, "`--rejoin`", STORES, file=File.CURRENT, ends_with=("DAMAGED",)),
-    _row("a store is gone", Do.WIPE, "`--rejoin`", STORES, ends_with=("MISCONFIGURED",)),
-    _row("an old copy of a store is restored", Do.ROLL_BACK, "`--rejoin`", STORES, ends_with=("ROLLED_BACK",)),
-    _row("a machine is lost and replaced", Do.REPLACE, "`member replace`", LOST, "not accepted"),
+    _row("a follower is killed", FaultKind.KILL, "it is started again", STARTS),
+    _row("the leader is killed", FaultKind.KILL, "it is started again", STARTS, to=FaultTarget.LEADER),
+    _row("a follower freezes", FaultKind.PAUSE, "it resumes", "no-leader"),
+    _row("the leader freezes", FaultKind.PAUSE, "it resumes", "no-leader", to=FaultTarget.LEADER),
+    _row("two nodes are killed", FaultKind.KILL, "both are started again", "no-leader", to=FaultTarget.MAJORITY),
+    _row("a node is cut off", FaultKind.ISOLATE, "it is reconnected", "no-leader"),
+    _row("a clock is an hour ahead", FaultKind.CLOCK, "it is corrected", CLOCKS, "clock of", offset_ms=HOUR_MS),
     _row(
-        *("a certificate is another node's", Do.WRONG_CERTIFICATE, "it is renewed", STARTS),
+        "all clocks jump an hour ahead",
+        FaultKind.CLOCK,
+        "they are corrected",
+        CLOCKS,
+        to=FaultTarget.ALL,
+        offset_ms=HOUR_MS,
+    ),
+    _row("a disk is nearly full", FaultKind.LOW_DISK, "it has space", DISKS, "low disk"),
+    _row("a disk becomes read-only", FaultKind.READ_ONLY, "it is mounted again", DISKS),
+    _row("a certificate expires in 20 days", FaultKind.CERTIFICATE, "it is renewed", CERTIFICATES, "expires"),
+    _row("a certificate has expired", FaultKind.CERTIFICATE, "it is renewed", CERTIFICATES, "expired", days=-2),
+    _row(
+        "a file of a store is damaged",
+        FaultKind.FLIP,
+        "`--rejoin`",
+        STORES,
+        file=StoreFileKind.CURRENT,
+        ends_with=("DAMAGED",),
+    ),
+    _row("a store is gone", FaultKind.WIPE, "`--rejoin`", STORES, ends_with=("MISCONFIGURED",)),
+    _row("an old copy of a store is restored", FaultKind.ROLL_BACK, "`--rejoin`", STORES, ends_with=("ROLLED_BACK",)),
+    _row("a machine is lost and replaced", FaultKind.REPLACE, "`member replace`", LOST, "not accepted"),
+    _row(
+        *("a certificate is another node's", FaultKind.WRONG_CERTIFICATE, "it is renewed", STARTS),
         ends_with=("MISCONFIGURED",),
     ),
-    _row("another program has the port", Do.TAKE_PORT, "it has exited", STARTS, ends_with=("UNAVAILABLE",)),
-    _row("the broker of beats dies", Do.STOP_BROKER, "it is started again", "windows-stay-closed", to=To.LEADER),
-    _row("the license is denied", Do.DENY_LICENSE, "it is active again", "the-license"),
+    _row("another program has the port", FaultKind.TAKE_PORT, "it has exited", STARTS, ends_with=("UNAVAILABLE",)),
+    _row(
+        "the broker of beats dies",
+        FaultKind.STOP_BROKER,
+        "it is started again",
+        "windows-stay-closed",
+        to=FaultTarget.LEADER,
+    ),
+    _row("the license is denied", FaultKind.DENY_LICENSE, "it is active again", "the-license"),
 )
 
 
-def witness(cluster: LiveCluster, fault: Fault) -> str:
+def witness(cluster: LiveCluster, fault: InjectedFault) -> str:
     """A node that is asked about the others; one without the fault, if there is any."""
     return min(cluster.nodes, key=lambda node: node in fault.nodes)
 
 
-async def shown(cluster: LiveCluster, fault: Fault, names: str = "") -> str | None:
+async def shown(cluster: LiveCluster, fault: InjectedFault, names: str = "") -> str | None:
     """What another node says about the fault, once that contains ``names``; None before."""
     asked = [cluster.nodes[witness(cluster, fault)]]
-    found, (members, _) = await asyncio.gather(survey(asked, STATUS_SECONDS), known_members(asked, STATUS_SECONDS))
-    if found.verdict is Verdict.NO_LEADER and len(fault.nodes) > 1 and not set(fault.nodes) & set(cluster.running):
+    found, (members, _) = await asyncio.gather(
+        survey_endpoints(asked, STATUS_TIMEOUT_SECONDS), fetch_member_reports(asked, STATUS_TIMEOUT_SECONDS)
+    )
+    if (
+        found.verdict is ClusterHealth.NO_LEADER
+        and len(fault.nodes) > 1
+        and not set(fault.nodes) & set(cluster.running)
+    ):
         return "NO MAJORITY"
     said: str | None = members.get(fault.nodes[0], {}).get("trouble")
     if said is None or names not in said:
@@ -101,9 +135,9 @@ async def shown(cluster: LiveCluster, fault: Fault, names: str = "") -> str | No
     return "cannot be reached: certificate has expired" if "expired" in said else "cannot be reached"
 
 
-async def is_well(cluster: LiveCluster, fault: Fault) -> bool:
+async def is_well(cluster: LiveCluster, fault: InjectedFault) -> bool:
     """True once every node is healthy, and the other one says so."""
-    is_healthy = (await cluster.survey()).verdict is Verdict.HEALTHY
+    is_healthy = (await cluster.survey()).verdict is ClusterHealth.HEALTHY
     return is_healthy and await shown(cluster, fault) is None
 
 
@@ -111,7 +145,7 @@ async def measured(nemesis: Nemesis, row: Row) -> str:
     """Cause one fault and return its line of the table.
 
     Raises:
-        Unfit: this machine cannot do that.
+        UnsupportedOnMachine: this machine cannot do that.
     """
     cluster = nemesis.cluster
     fault = await nemesis.cause(row.step)
@@ -137,7 +171,7 @@ async def conduct(names: list[str], directory: Path) -> None:
         for row in [row for row in ROWS if not names or row.name in names]:
             try:
                 lines[row.name] = await measured(nemesis, row)
-            except Unfit as reason:
+            except UnsupportedOnMachine as reason:
                 print(f"{row.name} was not measured: {reason}", file=sys.stderr)
                 continue
             print(lines[row.name], file=sys.stderr, flush=True)

@@ -17,8 +17,8 @@ from pathlib import Path
 import msgspec
 
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Trouble
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import ExpectationFailed
+from cluster.chaos.result import RunVerdict
 
 CHECKS = (
     *("not_a_server_error", "status_code_conformance", "content_type_conformance"),
@@ -45,9 +45,9 @@ class Result(msgspec.Struct, frozen=True):
     agreed: bool
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Every answer is described and the nodes agree."""
-        return Ending.HELD if self.agreed and not self.undescribed else Ending.VIOLATED
+        return RunVerdict.HELD if self.agreed and not self.undescribed else RunVerdict.VIOLATED
 
 
 async def conduct(each: int, seed: int, directory: Path) -> Result:
@@ -58,7 +58,7 @@ async def conduct(each: int, seed: int, directory: Path) -> Result:
     cluster.start(environment=NO_RATE_LIMITS)
     requests, undescribed = dict[str, int](), list[str]()
     try:
-        await cluster.ready()
+        await cluster.wait_until_ready()
         for number, (node, url) in enumerate(cluster.nodes.items()):
             code, text = await asyncio.to_thread(_run, url, configuration, each, seed + number)
             requests[node] = _count(text)
@@ -85,14 +85,14 @@ def _run(url: str, configuration: Path, each: int, seed: int) -> tuple[int, str]
 def _count(text: str) -> int:
     counted = _COUNTED.search(text)
     if counted is None:
-        raise Trouble(f"the fuzzer did not say how many requests it made:\n{text[-2_000:]}")
+        raise ExpectationFailed(f"the fuzzer did not say how many requests it made:\n{text[-2_000:]}")
     return int(counted[1].replace(",", ""))
 
 
 async def _agree(cluster: LiveCluster) -> bool:
     """Whether all nodes come to the same state once they have applied everything."""
     try:
-        await cluster.agreed()
-    except Trouble:
+        await cluster.wait_for_agreement()
+    except ExpectationFailed:
         return False
     return True

@@ -12,8 +12,8 @@ from itertools import cycle, islice
 from pathlib import Path
 
 from cluster import config
-from cluster.chaos.programs import Trouble
-from cluster.config import Config
+from cluster.chaos.programs import ExpectationFailed
+from cluster.config import NodeConfig
 from cluster.integrity import stored
 from cluster.integrity.keep_history import update_history
 from cluster.raft.journal import Journal
@@ -44,7 +44,7 @@ def name_of(number: int) -> str:
 
 def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
     """Add this many transitions, spread over the projects, to the node in ``home``. It must have no peers."""
-    settings = config.load(home / "swoosh.toml")
+    settings = config.load_config(home / "swoosh.toml")
     with (
         closing(RocksKeyValue.open(settings.store_path)) as kv,
         closing(FileWitness.open(settings.witness_path)) as witness,
@@ -60,7 +60,7 @@ def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
             journal.add(REGULAR + data, index, term)
             applied = machine.apply(index, term, data)
             if len(applied.records) != TOGETHER:
-                raise Trouble(f"a generated entry was refused: {applied.outcomes}")
+                raise ExpectationFailed(f"a generated entry was refused: {applied.outcomes}")
             store.commit(applied)
             if number % CUT_EVERY == 0:
                 _cut(settings, kv, journal)
@@ -91,7 +91,7 @@ def _proposal(machine: Machine, key: Key, project: str, stamp_us: int) -> Propos
     return ProposalItem(canonical.encode(key.sign_proposal(sent, machine.cluster_id)))
 
 
-def _cut(settings: Config, kv: KeyValue, journal: Journal) -> None:
+def _cut(settings: NodeConfig, kv: KeyValue, journal: Journal) -> None:
     """Keep the entries in the history, and leave as many in the log as a node does."""
     journal.setRaftCommitIndex(journal.last_index)
     journal.barrier()

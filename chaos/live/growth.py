@@ -23,7 +23,7 @@ from chaos.bench.load import cpu
 from chaos.live.generator import fill, name_of
 from chaos.live.sizes import resident_bytes, size_of
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Trouble, ordered
+from cluster.chaos.programs import ExpectationFailed, run_swoosh_checked
 from cluster.cli import snapshot
 from cluster.storage.history import History
 from swoosh.client import Client
@@ -89,7 +89,7 @@ async def conduct(nodes: int, transitions: int, projects: int | None, directory:
         variables["SWOOSH_PROJECTS_PER_SIGNER"] = "0"  # one key creates all projects
     cluster.start()
     try:
-        await cluster.ready()
+        await cluster.wait_until_ready()
         async with AsyncExitStack() as stack:
             add = _generator(cluster, projects) if projects else await _callers(cluster, stack)
             few = transitions * 3 // 10 if projects else transitions // MEASUREMENTS
@@ -116,9 +116,11 @@ def _generator(cluster: LiveCluster, projects: int) -> Add:
 
     async def add(transitions: int) -> None:
         cluster.stop(node)
-        await asyncio.to_thread(fill, cluster.home(node), cluster.key("operator"), transitions, projects)
+        await asyncio.to_thread(
+            fill, cluster.get_node_directory(node), cluster.load_key("operator"), transitions, projects
+        )
         cluster.start(node)
-        await cluster.ready(timeout=SETTLED_SECONDS)
+        await cluster.wait_until_ready(timeout=SETTLED_SECONDS)
         await _booted(cluster, name_of(projects - 1))
 
     return add
@@ -126,7 +128,7 @@ def _generator(cluster: LiveCluster, projects: int) -> Add:
 
 async def _booted(cluster: LiveCluster, last: str) -> None:
     """Wait until the leader has booted every new project, which would count as well. It takes them by name."""
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
 
         async def booted() -> bool:
             held = await client.state(last, projection=["Lifecycle"])
@@ -137,7 +139,7 @@ async def _booted(cluster: LiveCluster, last: str) -> None:
 
 async def _callers(cluster: LiveCluster, stack: AsyncExitStack) -> Add:
     clients = [
-        await stack.enter_async_context(Client(cluster.endpoints, key=cluster.key("operator"), policy=PATIENCE))
+        await stack.enter_async_context(Client(cluster.endpoints, key=cluster.load_key("operator"), policy=PATIENCE))
         for _ in range(AT_A_TIME)
     ]
     turns = cycle([Writer(clients[number % AT_A_TIME], name_of(number)) for number in range(PROJECTS)])
@@ -160,13 +162,13 @@ class Writer:
         """Send one batch; its size.
 
         Raises:
-            Trouble: a proposal was not accepted.
+            ExpectationFailed: a proposal was not accepted.
         """
         drafts = [Draft(transition, inputs, self._project) for transition, inputs in islice(self._steps, BATCH)]
         outcomes = await self._client.batch(drafts)
         for outcome in outcomes:
             if not isinstance(outcome, Accepted):
-                raise Trouble(f"{self._project}: {outcome}")
+                raise ExpectationFailed(f"{self._project}: {outcome}")
         return len(outcomes)
 
 
@@ -178,14 +180,14 @@ def _steps() -> Iterator[tuple[str, Mapping[str, Any]]]:
 
 
 async def _measure(cluster: LiveCluster, transitions: int, took: float) -> Measurement:
-    found = await cluster.agreed(timeout=SETTLED_SECONDS)
+    found = await cluster.wait_for_agreement(timeout=SETTLED_SECONDS)
     last_index = next(iter(found.reports.values()))["log"]["last_index"]
     memory = {node: resident_bytes(pid) // MIB for node, pid in zip(cluster.running, cluster.pids, strict=True)}
     last = cluster.running[-1]
     cluster.stop(last)
     began = time.monotonic()
     cluster.start(last)
-    await cluster.ready(timeout=SETTLED_SECONDS)
+    await cluster.wait_until_ready(timeout=SETTLED_SECONDS)
     serves = time.monotonic() - began
     started = cpu([cluster.pid(last)]).servers
     await _checked(cluster, last, last_index)
@@ -194,8 +196,8 @@ async def _measure(cluster: LiveCluster, transitions: int, took: float) -> Measu
         transitions=transitions,
         took_s=round(took, 1),
         memory_mib=memory,
-        disk_mib=size_of(cluster.home(last)) // MIB,
-        history_mib=size_of(cluster.home(last) / "history") // MIB,
+        disk_mib=size_of(cluster.get_node_directory(last)) // MIB,
+        history_mib=size_of(cluster.get_node_directory(last) / "history") // MIB,
         restart_s=round(serves, 2),
         start_cpu_s=round(started, 2),
         transition_cpu_ms=round(await _transition(cluster) * 1_000, 2),
@@ -212,7 +214,7 @@ async def _checked(cluster: LiveCluster, node: str, since: int) -> None:
 
         async def checked() -> bool:
             taken = max((each["lastAppliedIndex"] for each in (await client.get("/snapshots"))["snapshots"]), default=0)
-            kept = History(cluster.home(node) / "history").parts()[-1].end.index
+            kept = History(cluster.get_node_directory(node) / "history").parts()[-1].end.index
             return since <= taken <= kept and not _children(cluster.pid(node))
 
         await cluster.wait_for("the first snapshot to be checked", checked, SETTLED_SECONDS)
@@ -220,12 +222,12 @@ async def _checked(cluster: LiveCluster, node: str, since: int) -> None:
 
 async def _transition(cluster: LiveCluster) -> float:
     """The cost of one of many transitions that are sent together. Each creates a project."""
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
 
         async def create(project: str) -> None:
             outcome = await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project=project)
             if not isinstance(outcome, Accepted):
-                raise Trouble(f"{outcome}")
+                raise ExpectationFailed(f"{outcome}")
 
         before = _spent()
         await asyncio.gather(*(create(f"t-{time.time_ns()}-{number}") for number in range(TIMES)))
@@ -234,22 +236,22 @@ async def _transition(cluster: LiveCluster) -> float:
 
 async def _backup(cluster: LiveCluster, node: str, file: Path) -> float:
     """The cost to send and write a backup."""
-    async with Client(cluster.nodes[node], key=cluster.key("admin"), policy=PATIENCE) as client:
+    async with Client(cluster.nodes[node], key=cluster.load_key("admin"), policy=PATIENCE) as client:
         order, before = await client.signed_order("backup", node), _spent()
-        await snapshot.fetch(cluster.nodes[node] + "/admin/backup", order, file)
+        await snapshot.download_backup(cluster.nodes[node] + "/admin/backup", order, file)
     return _spent() - before
 
 
 async def _restore(cluster: LiveCluster, backup: Path) -> float:
     before, target = _spent(), backup.with_suffix(".restored")
     options = ("--from-snapshot", str(backup), "--nodes", "1")
-    await asyncio.to_thread(ordered, "init", target, *options, timeout=SETTLED_SECONDS)
+    await asyncio.to_thread(run_swoosh_checked, "init", target, *options, timeout=SETTLED_SECONDS)
     shutil.rmtree(target)
     return _spent() - before
 
 
 async def _look_back(cluster: LiveCluster, node: str) -> float:
-    parts = History(cluster.home(node) / "history").parts()
+    parts = History(cluster.get_node_directory(node) / "history").parts()
     middle = (parts[0].begin.index + parts[-1].end.index) // 2
     async with Client(cluster.nodes[node], policy=PATIENCE) as client:
         before = _spent()

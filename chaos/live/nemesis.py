@@ -25,13 +25,13 @@ from chaos.live.network import Network
 from chaos.live.outside import NatsServer
 from chaos.live.servers import Server
 from cluster import config
-from cluster.chaos.faults import READY_WITHIN_SECONDS, Fault
+from cluster.chaos.faults import READY_TIMEOUT_SECONDS, InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.local_faults import LocalFaults
-from cluster.chaos.plan import EXIT_CODES, Do, File, Step
-from cluster.chaos.programs import Program, Trouble, Unfit
-from cluster.chaos.proxies import Proxies
-from cluster.cli.keys import RECIPIENTS, replace
+from cluster.chaos.local_faults import LocalFaultInjector
+from cluster.chaos.plan import ALLOWED_EXIT_CODES, FaultKind, FaultStep, StoreFileKind
+from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, UnsupportedOnMachine
+from cluster.chaos.proxies import LinkProxies
+from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.exits import ExitCode
 from cluster.security import certificates, secret_files
@@ -51,7 +51,7 @@ class Tools(msgspec.Struct, frozen=True):
     disks: Mapping[str, Disk]
     flags: Path
     broker: NatsServer | None = None
-    servers: Mapping[Do, Server] = {}
+    servers: Mapping[FaultKind, Server] = {}
     """By the fault that stops them."""
 
     def clock_file(self, node: str) -> Path:
@@ -67,32 +67,32 @@ class Tools(msgspec.Struct, frozen=True):
         return self.flags / f"{node}.sync-delay"
 
 
-class Nemesis(LocalFaults):
+class Nemesis(LocalFaultInjector):
     """Adds the faults of disks, clocks, certificates and outside systems."""
 
     def __init__(self, cluster: LiveCluster, tools: Tools | None = None, seed: int = 0) -> None:
         """Without ``tools``, it can do what needs no preparation."""
-        self.tools = tools or Tools(Proxies(), {}, cluster.directory)
+        self.tools = tools or Tools(LinkProxies(), {}, cluster.directory)
         super().__init__(cluster, self.tools.network, seed)
 
-    async def _has_effect(self, fault: Fault) -> bool:
+    async def _has_effect(self, fault: InjectedFault) -> bool:
         if fault.do in _SCARCE:
             return not set(fault.nodes) & set((await self.cluster.survey()).reports)
         return await super()._has_effect(fault)
 
     # --- processes ----------------------------------------------------------------------------------------------------
 
-    async def _die(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _die(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Restart nodes that then kill themselves, at a place where it hurts most."""
         fault.said = f"at {step.place}"
         for node in fault.nodes:
             self._restart(node, SWOOSH_FAILPOINT=step.place)
-            if await self.cluster.ended(node, READY_WITHIN_SECONDS) != -signal.SIGKILL:
+            if await self.cluster.wait_for_exit(node, READY_TIMEOUT_SECONDS) != -signal.SIGKILL:
                 fault.wrong = f"{node} ended before it came to {step.place}"
         yield
         await self._start(*fault.nodes)
 
-    async def _starve(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _starve(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Limit a resource to what the process uses now. The process may end because of that, with a proper exit
         code."""
         limit, granted = _SCARCE[step.do]
@@ -107,7 +107,7 @@ class Nemesis(LocalFaults):
             if self.cluster.exit_code(node) is None:
                 resource.prlimit(self.cluster.pid(node), limit, limits)
             else:
-                fault.exits[node] = _name(await self.cluster.ended(node))
+                fault.exits[node] = _name(await self.cluster.wait_for_exit(node))
         await self._start(*fault.nodes)
 
     _few_files = _little_memory = _starve
@@ -118,7 +118,7 @@ class Nemesis(LocalFaults):
 
     # --- disks --------------------------------------------------------------------------------------------------------
 
-    async def _power_cut(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _power_cut(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         disks = self._disks(fault)
         for each in disks:
             each.cut_power()
@@ -128,7 +128,7 @@ class Nemesis(LocalFaults):
         yield
         await self._start(*fault.nodes)
 
-    async def _fail_sync(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _fail_sync(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self._need_sync_library(fault)
         for node in fault.nodes:
             self.tools.sync_flag(node).touch()
@@ -138,7 +138,7 @@ class Nemesis(LocalFaults):
             self.tools.sync_flag(node).unlink()
         await self._start(*fault.nodes)
 
-    async def _slow_disk(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _slow_disk(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self._need_sync_library(fault)
         files = list(map(self.tools.sync_delay, fault.nodes))
         for file in files:
@@ -149,11 +149,11 @@ class Nemesis(LocalFaults):
         for file in files:
             file.unlink()
 
-    def _need_sync_library(self, fault: Fault) -> None:
+    def _need_sync_library(self, fault: InjectedFault) -> None:
         if not all("LD_PRELOAD" in self.cluster.environment[node] for node in fault.nodes):
-            raise Unfit("nodes run without the library that makes syncs slow or fail")
+            raise UnsupportedOnMachine("nodes run without the library that makes syncs slow or fail")
 
-    async def _fill(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _fill(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         taken = [each.fill() for each in self._disks(fault)]
         fault.said = f"{max(taken) >> 20} MiB of ballast"
         await self._must_end(step, fault)
@@ -162,7 +162,7 @@ class Nemesis(LocalFaults):
             each.empty()
         await self._start(*fault.nodes)
 
-    async def _read_only(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _read_only(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for each in self._disks(fault):
             each.fail()
         await self._must_end(step, fault)
@@ -171,12 +171,12 @@ class Nemesis(LocalFaults):
             await disk.in_thread(each.restore_power)
         await self._start(*fault.nodes)
 
-    def _disks(self, fault: Fault) -> list[Disk]:
+    def _disks(self, fault: InjectedFault) -> list[Disk]:
         if not set(fault.nodes) <= set(self.tools.disks):
-            raise Unfit("nodes have no file system of their own")
+            raise UnsupportedOnMachine("nodes have no file system of their own")
         return [self.tools.disks[node] for node in fault.nodes]
 
-    async def _low_disk(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _low_disk(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Nodes ask for more free space than any disk has."""
         for node in fault.nodes:
             self._restart(node, SWOOSH_DISK_FREE_MIN_MIB="900000000")
@@ -186,13 +186,13 @@ class Nemesis(LocalFaults):
 
     # --- damage -------------------------------------------------------------------------------------------------------
 
-    async def _damage(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _damage(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Kill the node, damage its files, and start it. It must not serve damaged data.
 
         With a damaged table it may serve until it reads the damage, at any time. So that store is always replaced.
         """
         [node] = fault.nodes
-        if step.do is Do.ROLL_BACK:
+        if step.do is FaultKind.ROLL_BACK:
             await self._back_up(node)
             await asyncio.sleep(step.hold)
         self.cluster.kill(node)
@@ -204,26 +204,26 @@ class Nemesis(LocalFaults):
         yield
         if not fault.exits and self.cluster.exit_code(node) is not None:
             await self._must_end(step, fault, or_serve=not step.ends_with)
-        if step.do is Do.SWAP:
-            await disk.in_thread(disk.put_back, self.cluster.home(node), self.tools.flags / "taken-out")
+        if step.do is FaultKind.SWAP:
+            await disk.in_thread(disk.put_back, self.cluster.get_node_directory(node), self.tools.flags / "taken-out")
             await self._start(node)
-        elif fault.exits or step.file is File.SST:
+        elif fault.exits or step.file is StoreFileKind.SST:
             self._restart(node, "--rejoin", "--yes")
             await self._accept(node)
 
     _flip = _cut_tail = _wipe = _roll_back = _swap = _damage
 
-    def _damaged(self, step: Step, node: str) -> str:
-        home = self.cluster.home(node)
+    def _damaged(self, step: FaultStep, node: str) -> str:
+        home = self.cluster.get_node_directory(node)
         match step.do:
-            case Do.FLIP:
+            case FaultKind.FLIP:
                 return disk.flip(home, step.file, self._chance)
-            case Do.CUT_TAIL:
+            case FaultKind.CUT_TAIL:
                 return disk.cut_tail(home, step.file, self._chance)
-            case Do.ROLL_BACK:
+            case FaultKind.ROLL_BACK:
                 disk.put_back(home, self.tools.flags / "backup")
                 return f"to what it was {step.hold:g} s ago"
-            case Do.SWAP:
+            case FaultKind.SWAP:
                 other = self._chance.choice([name for name in self.cluster.nodes if name != node])
                 disk.keep(home, self.tools.flags / "taken-out")
                 disk.put_back(home, self.tools.flags / f"as-initialised-{other}")
@@ -234,15 +234,15 @@ class Nemesis(LocalFaults):
 
     async def _back_up(self, node: str) -> None:
         self.cluster.kill(node)
-        await disk.in_thread(disk.keep, self.cluster.home(node), self.tools.flags / "backup")
+        await disk.in_thread(disk.keep, self.cluster.get_node_directory(node), self.tools.flags / "backup")
         self.cluster.start(node)
-        await self.cluster.ready(READY_WITHIN_SECONDS)
+        await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
 
-    async def _replace(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _replace(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """A new machine takes the place of a lost one, and waits until an admin accepts it."""
         [node] = fault.nodes
         self.cluster.kill(node)
-        await disk.in_thread(disk.wipe, self.cluster.home(node))
+        await disk.in_thread(disk.wipe, self.cluster.get_node_directory(node))
         self.cluster.start(node, options=["--rejoin"])
         yield
         await self._accept(node)
@@ -252,15 +252,17 @@ class Nemesis(LocalFaults):
         others = [name for name in self.cluster.nodes if name != node]
 
         async def accepted() -> bool:
-            done = await asyncio.to_thread(self.cluster.order, "member", "replace", node, "--yes", via=others)
+            done = await asyncio.to_thread(
+                self.cluster.run_cluster_command, "member", "replace", node, "--yes", via=others
+            )
             return done.returncode == 0
 
-        await self.cluster.wait_for(f"{node} to be replaced", accepted, READY_WITHIN_SECONDS)
+        await self.cluster.wait_for(f"{node} to be replaced", accepted, READY_TIMEOUT_SECONDS)
 
-    async def _must_end(self, step: Step, fault: Fault, *, or_serve: bool = False) -> None:
+    async def _must_end(self, step: FaultStep, fault: InjectedFault, *, or_serve: bool = False) -> None:
         """Wait until the nodes end with a code that says why. Some damage may also leave them serving: the checker then
         tests their answers."""
-        wanted = step.ends_with or (EXIT_CODES if or_serve else (ExitCode.DISK.name,))
+        wanted = step.ends_with or (ALLOWED_EXIT_CODES if or_serve else (ExitCode.DISK.name,))
         deadline = time.monotonic() + ENDS_WITHIN_SECONDS
         for node in fault.nodes:
             while self.cluster.exit_code(node) is None and time.monotonic() < deadline:
@@ -268,7 +270,7 @@ class Nemesis(LocalFaults):
                     break
                 await asyncio.sleep(0.2)
             if self.cluster.exit_code(node) is not None:
-                fault.exits[node] = _name(await self.cluster.ended(node))
+                fault.exits[node] = _name(await self.cluster.wait_for_exit(node))
                 if fault.exits[node] not in wanted:
                     fault.wrong = f"{node} ended with {fault.exits[node]}, not {' or '.join(wanted)}"
             elif not or_serve:
@@ -280,7 +282,7 @@ class Nemesis(LocalFaults):
 
     # --- clocks and certificates --------------------------------------------------------------------------------------
 
-    async def _clock(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _clock(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         fault.said = f"by {step.offset_ms} ms"
         for node in fault.nodes:
             self.tools.clock_file(node).write_text(str(step.offset_ms))
@@ -288,7 +290,7 @@ class Nemesis(LocalFaults):
         for node in fault.nodes:
             self.tools.clock_file(node).write_text("0")
 
-    async def _certificate(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _certificate(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Nodes have certificates that expire soon, or have expired."""
         for node in fault.nodes:
             self._certify(node, step.days)
@@ -298,11 +300,14 @@ class Nemesis(LocalFaults):
         for node in fault.nodes:
             self._certify(node)
 
-    async def _wrong_certificate(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _wrong_certificate(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """A node finds the certificate of another one."""
         [node] = fault.nodes
         other = next(name for name in self.cluster.nodes if name != node)
-        shutil.copy(self.cluster.home(other) / certificates.NODE, self.cluster.home(node) / certificates.NODE)
+        shutil.copy(
+            self.cluster.get_node_directory(other) / certificates.NODE,
+            self.cluster.get_node_directory(node) / certificates.NODE,
+        )
         self._restart(node)
         await self._must_end(step, fault)
         yield
@@ -311,22 +316,27 @@ class Nemesis(LocalFaults):
 
     def _certify(self, node: str, days: int = 900) -> None:
         """Give a node a certificate that is valid for so many days from now."""
-        top, home, now = self.cluster.directory, self.cluster.home(node), datetime.now(UTC)
+        top, home, now = self.cluster.directory, self.cluster.get_node_directory(node), datetime.now(UTC)
         life = {"not_before": now + timedelta(days=min(0, days) - 1), "not_after": now + timedelta(days=days)}
         issuer = KeyPair((top / certificates.AUTHORITY).read_bytes(), (top / "ca.key").read_bytes())
-        made = certificates.make_node(issuer, PeerName(node, self.cluster.cluster_id), **life)
-        replace(home / config.TLS_KEY, secret_files.seal(made.key, secret_files.recipients_in(home / RECIPIENTS)))
-        replace(home / certificates.NODE, made.certificate, mode=0o644)
+        made = certificates.issue_node_certificate(issuer, PeerName(node, self.cluster.cluster_id), **life)
+        replace_file_keeping_owner(
+            home / config.TLS_KEY_FILE_NAME,
+            secret_files.encrypt_for_recipients(
+                made.key, secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
+            ),
+        )
+        replace_file_keeping_owner(home / certificates.NODE, made.certificate, mode=0o644)
 
     # --- other programs -----------------------------------------------------------------------------------------------
 
-    async def _take_port(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _take_port(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """Another program listens where a node should."""
         [node] = fault.nodes
         self.cluster.kill(node)
         host, _, port = self.cluster.nodes[node].removeprefix("http://").rpartition(":")
         command = [*self.cluster.commands[node], sys.executable, "-c", LISTEN, host, port]
-        other = Program(self.tools.flags / "other.log", *command, ports=[int(port)], host=host)
+        other = BackgroundProgram(self.tools.flags / "other.log", *command, ports=[int(port)], host=host)
         other.start()
         try:
             self.cluster.start(node)
@@ -336,14 +346,14 @@ class Nemesis(LocalFaults):
             other.close()
         await self._start(node)
 
-    async def _stop_broker(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _stop_broker(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         if self.tools.broker is None:
-            raise Unfit("there is no broker")
+            raise UnsupportedOnMachine("there is no broker")
         self.tools.broker.close()
         yield
         self.tools.broker.start()
 
-    async def _stop_server(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _stop_server(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         """An outside system is gone. The leader must say so, and find it again by itself."""
         server = self.tools.servers[step.do]
         await server.stop()
@@ -361,11 +371,11 @@ class Nemesis(LocalFaults):
             troubles = (report["providers"] for report in (await self.cluster.survey()).reports.values())
             return any(each and (each[server.provider] is None) is well for each in troubles)
 
-        with suppress(Trouble):
+        with suppress(ExpectationFailed):
             return await self.cluster.wait_for(server.provider, found, NOTICED_WITHIN_SECONDS)
         return False
 
-    async def _deny_license(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _deny_license(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         await self._license("denied")
         yield
         await self._license("active")
@@ -373,7 +383,7 @@ class Nemesis(LocalFaults):
     async def _license(self, status: str) -> None:
         until = SystemClock().wall_us() // 1000 + HOUR_MS
         body = {"license_id": "development", "status": status, "valid_until": until}
-        async with self.cluster.client("provider") as client:
+        async with self.cluster.open_client("provider") as client:
             await client.fact("license", self.cluster.cluster_id, body, valid_ms=HOUR_MS)
 
 
@@ -391,8 +401,8 @@ def address_space(pid: int) -> int:
 
 
 _SCARCE = {
-    Do.FEW_FILES: (resource.RLIMIT_NOFILE, few_files),
-    Do.LITTLE_MEMORY: (resource.RLIMIT_AS, address_space),
+    FaultKind.FEW_FILES: (resource.RLIMIT_NOFILE, few_files),
+    FaultKind.LITTLE_MEMORY: (resource.RLIMIT_AS, address_space),
 }
 """The limited resource, and the function that computes its limit for a process."""
 

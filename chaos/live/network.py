@@ -19,8 +19,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Unfit
-from cluster.chaos.proxies import Proxies, addresses_of, replace_addresses
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.proxies import LinkProxies, read_node_addresses, replace_addresses
 
 PREFIX = "swx"
 DAY = 24 * 3600
@@ -41,7 +41,7 @@ class Namespaces:
     def __init__(self) -> None:
         """Raises Unfit: not root, or the kernel does not support it."""
         if os.geteuid():
-            raise Unfit("network namespaces need root")
+            raise UnsupportedOnMachine("network namespaces need root")
         sweep()
         self._subnet = _free_subnet()
         self.host = f"{self._subnet}.254"
@@ -54,12 +54,12 @@ class Namespaces:
             _ip("addr", "add", f"{self.host}/24", "dev", self.bridge)
             _ip("link", "set", self.bridge, "up")
         except subprocess.CalledProcessError as error:
-            raise Unfit(f"network namespaces: {error.stderr.strip()}") from None
+            raise UnsupportedOnMachine(f"network namespaces: {error.stderr.strip()}") from None
 
     def attach(self, cluster: LiveCluster) -> LiveCluster:
         """Put the nodes on this network, while none is running. Returns the cluster with its new addresses."""
         addresses: dict[str, str] = {}
-        for number, (node, spelled) in enumerate(addresses_of(cluster.directory).items(), start=1):
+        for number, (node, spelled) in enumerate(read_node_addresses(cluster.directory).items(), start=1):
             host = self.hosts[node] = f"{self._subnet}.{number}"
             self._plug_in(self._space(node), number, host)
             addresses |= {address: f"{host}:{address.rpartition(':')[2]}" for address in spelled}
@@ -141,7 +141,7 @@ def _free_subnet() -> str:
     for number in range(os.getpid() % 200, 250):
         if f"10.97.{number}." not in used:
             return f"10.97.{number}"
-    raise Unfit("no free subnet in 10.97.0.0/16")
+    raise UnsupportedOnMachine("no free subnet in 10.97.0.0/16")
 
 
 def _ip(*arguments: str) -> str:
@@ -153,5 +153,5 @@ def _run(*command: str) -> str:
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
 
-Network = Namespaces | Proxies
+Network = Namespaces | LinkProxies
 """Both can do the same; `Namespaces` says what."""

@@ -11,14 +11,14 @@ from urllib.parse import urlsplit
 import aiohttp
 import yaml
 
-from cluster.chaos.programs import LOOPBACK, Program, free_port, free_ports
+from cluster.chaos.programs import LOOPBACK, BackgroundProgram, find_free_port, find_free_ports
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 HAPROXY, CLUSTERS = DEPLOY / "haproxy" / "haproxy.cfg", DEPLOY / "haproxy" / "clusters.cfg"
 GRAFANA_HOMES = (Path("/usr/share/grafana"), Path("/opt/homebrew/opt/grafana/share/grafana"))
 
 
-class Haproxy(Program):
+class Haproxy(BackgroundProgram):
     """A load balancer. It is set up only by the variables that its configuration reads."""
 
     def __init__(self, directory: Path, config: Path, variables: Mapping[str, str], *ports: int) -> None:
@@ -30,7 +30,7 @@ class Haproxy(Program):
     @classmethod
     def of_nodes(cls, directory: Path, nodes: Sequence[str], **settings: str) -> Haproxy:
         """In front of three nodes, given by their base URLs. ``settings`` are further variables."""
-        port, leader_port = free_ports(2)
+        port, leader_port = find_free_ports(2)
         addresses = {f"SWOOSH_LB_NODE_{number}": urlsplit(url).netloc for number, url in enumerate(nodes, start=1)}
         bound = {"SWOOSH_LB_BIND": f"{LOOPBACK}:{port}", "SWOOSH_LB_LEADER_BIND": f"{LOOPBACK}:{leader_port}"}
         return cls(directory, HAPROXY, addresses | bound | settings, port, leader_port)
@@ -38,22 +38,22 @@ class Haproxy(Program):
     @classmethod
     def of_clusters(cls, directory: Path, first: str, second: str) -> Haproxy:
         """In front of two clusters: it leads callers to the one that has their project."""
-        port = free_port()
+        port = find_free_port()
         addresses = {"SWOOSH_CLUSTER_FIRST": urlsplit(first).netloc, "SWOOSH_CLUSTER_SECOND": urlsplit(second).netloc}
         return cls(directory, CLUSTERS, addresses | {"SWOOSH_CLUSTERS_BIND": f"{LOOPBACK}:{port}"}, port)
 
 
-class NatsServer(Program):
+class NatsServer(BackgroundProgram):
     """A broker. ``settings`` are lines of its configuration, such as its users."""
 
     def __init__(self, directory: Path, settings: str = "", host: str = LOOPBACK) -> None:
-        port, config = free_port(), directory / "nats.conf"
+        port, config = find_free_port(), directory / "nats.conf"
         self.address = f"{host}:{port}"
         config.write_text(f"listen: {self.address}\n{settings}\n")
         super().__init__(directory / "nats.log", "nats-server", "-c", config, ports=[port], host=host)
 
 
-class Prometheus(Program):
+class Prometheus(BackgroundProgram):
     """A Prometheus with the committed alerts, which reads the nodes once a second."""
 
     def __init__(self, directory: Path, nodes: Sequence[str]) -> None:
@@ -61,7 +61,7 @@ class Prometheus(Program):
         config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         config["rule_files"] = [str(DEPLOY / "prometheus" / "alerts.yml")]
         config["scrape_configs"][0]["static_configs"] = [{"targets": [urlsplit(url).netloc for url in nodes]}]
-        file, port = directory / "prometheus.yml", free_port()
+        file, port = directory / "prometheus.yml", find_free_port()
         file.write_text(yaml.safe_dump(config))
         self.address, self._nodes = f"{LOOPBACK}:{port}", len(nodes)
         options = (f"--storage.tsdb.path={directory / 'data'}", f"--web.listen-address={self.address}")
@@ -85,11 +85,11 @@ class Prometheus(Program):
         return {alert["labels"]["alertname"] for alert in found["alerts"]} if found else set()
 
 
-class Grafana(Program):
+class Grafana(BackgroundProgram):
     """A Grafana that shows the dashboards to everybody on this machine."""
 
     def __init__(self, directory: Path, prometheus: Prometheus) -> None:
-        port = free_port()
+        port = find_free_port()
         self.address = f"{LOOPBACK}:{port}"
         sources = [
             {"name": "Prometheus", "type": "prometheus", "url": f"http://{prometheus.address}", "isDefault": True}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.chaos.plan import BadPlan, Plan, read
+from cluster.chaos.plan import InvalidChaosPlan, Plan, read_chaos_plan
 
 FOLDER = Path(__file__).parents[1] / "plans"
 
@@ -13,11 +13,11 @@ def load(name: str, folder: Path = FOLDER) -> Plan:
     """The plan of this name.
 
     Raises:
-        BadPlan: no such plan, or not of this form.
+        InvalidChaosPlan: no such plan, or not of this form.
     """
     if name not in names(folder):
-        raise BadPlan(f"no plan {name!r}; there are {', '.join(names(folder))}")
-    return read(folder / f"{name}.yaml")
+        raise InvalidChaosPlan(f"no plan {name!r}; there are {', '.join(names(folder))}")
+    return read_chaos_plan(folder / f"{name}.yaml")
 
 
 def names(folder: Path = FOLDER) -> list[str]:

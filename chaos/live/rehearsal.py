@@ -26,10 +26,10 @@ import msgspec
 from chaos.live import copying_proxy, scripted
 from chaos.live.scripted import TOOL, TOOL_VERSION, ScriptedProject
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Trouble, free_ports, ordered
-from cluster.chaos.result import Ending
-from cluster.from_whoosh.parts import PARTS, part_of
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, swoosh_command
+from cluster.chaos.programs import ExpectationFailed, find_free_ports, run_swoosh_checked
+from cluster.chaos.result import RunVerdict
+from cluster.from_whoosh.parts import WHOOSH_PARTS, find_part_for_path
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_swoosh_command
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER
 
@@ -71,9 +71,9 @@ class Result(msgspec.Struct, frozen=True):
     violations: tuple[str, ...]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Nobody noticed anything."""
-        return Ending.VIOLATED if self.violations else Ending.HELD
+        return RunVerdict.VIOLATED if self.violations else RunVerdict.HELD
 
 
 class Callers:
@@ -86,7 +86,7 @@ class Callers:
         self._endpoints, self._session = endpoints, session
         self.stories = 0
         self.noticed: list[str] = []
-        self.answered = {part: Counter[str]() for part in PARTS}
+        self.answered = {part: Counter[str]() for part in WHOOSH_PARTS}
 
     async def run(self) -> None:
         """Tell stories until cancelled."""
@@ -131,7 +131,7 @@ class Callers:
                     last = f"{reply.status} {(await reply.text())[:300]}"
                     if reply.status < 300:
                         side = "swoosh" if "X-Swoosh-Node" in reply.headers else "whoosh"
-                        self.answered[part_of(f"/api/v1{path}") or "council"][side] += 1
+                        self.answered[find_part_for_path(f"/api/v1{path}") or "council"][side] += 1
                         return side
                     if reply.status not in (404, 409, 502, 503):
                         break
@@ -181,9 +181,9 @@ class Operator:
         asked.write_text(requests)
         self._say(f"swoosh golden capture {one}")
         chosen = ("--requests", str(asked)) if requests else ()
-        await asyncio.to_thread(ordered, "golden", "capture", one, str(captured), *chosen)
+        await asyncio.to_thread(run_swoosh_checked, "golden", "capture", one, str(captured), *chosen)
         self._say(f"swoosh golden compare {other}")
-        await asyncio.to_thread(ordered, "golden", "compare", str(captured), other, *options)
+        await asyncio.to_thread(run_swoosh_checked, "golden", "compare", str(captured), other, *options)
         return len(captured.read_text().splitlines())
 
     async def take_over(self, whoosh: str, briefs: Path) -> None:
@@ -199,12 +199,12 @@ class Operator:
     async def _may(self, part: str) -> bool | None:
         checked = await self._run("rollout", "check", part)
         if "halted" in checked.stdout:
-            raise Trouble(f"the rollout is halted: {json.dumps(await self.status(), indent=1)}")
+            raise ExpectationFailed(f"the rollout is halted: {json.dumps(await self.status(), indent=1)}")
         return checked.returncode == 0 or None
 
     async def _do(self, *arguments: str) -> None:
         self._say(f"swoosh rollout {' '.join(arguments[: arguments.index('--key')])}")
-        await asyncio.to_thread(ordered, "rollout", *arguments, *self._endpoints)
+        await asyncio.to_thread(run_swoosh_checked, "rollout", *arguments, *self._endpoints)
 
     async def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return await asyncio.to_thread(self._cluster.swoosh, *arguments, *self._endpoints)
@@ -216,18 +216,18 @@ class Operator:
 
 async def conduct(directory: Path, *, say: Callable[[str], object] = str) -> Result:
     """Replace the WHOOSH. ``say`` hears of each command."""
-    [port] = free_ports(1)
+    [port] = find_free_ports(1)
     url = f"http://127.0.0.1:{port}"
     cluster = LiveCluster.create(directory / "cluster", "--windows", "always_open", "--replaces", url)
     for node in cluster.nodes:
-        config = cluster.home(node) / "swoosh.toml"
+        config = cluster.get_node_directory(node) / "swoosh.toml"
         allowed = f"[whoosh]\nanonymous = {json.dumps(ROLES)}\nrate_per_minute = 0"
         config.write_text(config.read_text().replace("[whoosh]", allowed, 1))
     simulated = copying_proxy.simulated(directory, port)
     simulated.start()
     try:
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         return await _replace(cluster, Operator(cluster, say), url)
     finally:
         cluster.close()
@@ -243,13 +243,13 @@ async def _replace(cluster: LiveCluster, operator: Operator, whoosh: str) -> Res
         await _plan(cluster, operator, whoosh)
         golden = await operator.compare(operator.node, whoosh)
         async with _at_work(callers):
-            for part in PARTS:
+            for part in WHOOSH_PARTS:
                 await operator.switch(part, "swoosh")
                 await _kill_leader(cluster)
             await callers.work("claim")
             await operator.switch("all", "shadow")
             await _kill_leader(cluster)
-            for part in PARTS:
+            for part in WHOOSH_PARTS:
                 await operator.switch(part, "swoosh")
             await callers.work("complete")
             told = callers.stories
@@ -285,12 +285,12 @@ async def _plan(cluster: LiveCluster, operator: Operator, whoosh: str) -> None:
         await scripted.ingest(project)
         await project.report("tool", TOOL, {"reachable": True, "version": TOOL_VERSION})
         await scripted.provision(project)
-        command = swoosh_command(
+        command = build_swoosh_command(
             *("worker", "run", "--project", MOVED, "--pins", pins),
             *("--brief-file", str(briefs / f"{MOVED}.md"), "--work", str(cluster.directory / "work")),
             *("--key", str(cluster.keys / "proposer.pem"), "--endpoint", cluster.endpoints[0]),
         )
-        worker = ChildProcess(command, stderr=Stream.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
+        worker = ChildProcess(command, stderr=StdioTarget.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
         try:
             await project.reaches("Execution", "WORK")
         finally:
@@ -314,7 +314,7 @@ async def _halt(cluster: LiveCluster, operator: Operator, whoosh: str) -> float:
         async with session.post(f"{cluster.endpoints[0]}/api/v1/projects", json=lost):
             pass
     await cluster.wait_for("the rollout to halt", halted)
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         commands = [record async for record in client.wal("@cluster")]
     stamp_us = next(each["timestamp"] for each in commands if each["transition_name"] == "ROLLOUT_HALTED")
     halted_s: float = round(stamp_us / 1e6 - began, 1)
@@ -322,11 +322,11 @@ async def _halt(cluster: LiveCluster, operator: Operator, whoosh: str) -> float:
     await _stays_halted(operator)
     cluster.kill(*cluster.running)
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     await _stays_halted(operator)
     await operator.sign(2)
     if await halted():
-        raise Trouble("a new plan did not let the rollout go on")
+        raise ExpectationFailed("a new plan did not let the rollout go on")
     return halted_s
 
 
@@ -334,19 +334,19 @@ async def _stays_halted(operator: Operator) -> None:
     """The plan that was in force cannot end the halt."""
     try:
         await operator.sign(1)
-    except Trouble as refused:
+    except ExpectationFailed as refused:
         if "a new plan needs a higher number" in str(refused) and (await operator.status())["halted"]:
             return
         raise
-    raise Trouble("a plan that was signed before let a halted rollout go on")
+    raise ExpectationFailed("a plan that was signed before let a halted rollout go on")
 
 
 async def _kill_leader(cluster: LiveCluster) -> None:
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     cluster.kill(leader)
-    await cluster.ready()
+    await cluster.wait_until_ready()
     cluster.start(leader)
-    await cluster.ready()
+    await cluster.wait_until_ready()
 
 
 @asynccontextmanager

@@ -24,28 +24,28 @@ from chaos.live.servers import SERVERS, Sink
 from chaos.live.tools import lacks
 from cluster.chaos import result
 from cluster.chaos.checker import recording
-from cluster.chaos.checker.agreement import Dump
-from cluster.chaos.checker.recording import Journal, exported
+from cluster.chaos.checker.agreement import NodeDump
+from cluster.chaos.checker.recording import HistoryJournal, fetch_node_records
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import LINKS, MOUNTED, Do, Plan
-from cluster.chaos.programs import Trouble, Unfit
-from cluster.chaos.proxies import Proxies
-from cluster.chaos.result import Result, Run
-from cluster.chaos.run import observe, working
-from cluster.chaos.traffic import Traffic
+from cluster.chaos.plan import FILE_SYSTEM_FAULTS, NETWORK_FAULTS, FaultKind, Plan
+from cluster.chaos.programs import ExpectationFailed, UnsupportedOnMachine
+from cluster.chaos.proxies import LinkProxies
+from cluster.chaos.result import ChaosResult, ChaosRun
+from cluster.chaos.run import observe_run, run_callers
+from cluster.chaos.traffic import TrafficGenerator
 from cluster.providers.broker import BrokerAccess
 from cluster.providers.nats import Nats
-from cluster.runtime.children import PACKAGES
+from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.together import end_all
-from cluster.standins.backbeat import Score, Span, play
+from cluster.runtime.together import cancel_and_wait
+from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase, publish_beats
 
 RUN, HISTORY, RECORDS = "run.json", "history.jsonl", "records"
 """What a run leaves in its directory, and is judged by."""
-SCORE = Score(tempo_bpm=60.0, bar=4)
+SCORE = BackbeatSimulationSettings(tempo_bpm=60.0, bar=4)
 """What a broker carries, where there is one."""
 
-Drive = Callable[[Nemesis, Journal], Awaitable[None]]
+Drive = Callable[[Nemesis, HistoryJournal], Awaitable[None]]
 
 
 async def conduct(
@@ -56,19 +56,19 @@ async def conduct(
     proxies: bool,
     drive: Drive | None = None,
     command: str = "",
-    version: Path = PACKAGES,
-) -> Result:
+    version: Path = PACKAGE_ROOT,
+) -> ChaosResult:
     """Carry out a plan in a new directory. ``drive`` decides what happens when; by default, the steps one by one.
     ``command`` repeats the run. ``version`` is the folder of the version that makes the cluster, if not today's.
 
     Raises:
-        Trouble: the cluster did not even start.
+        ExpectationFailed: the cluster did not even start.
     """
     async with world(plan, directory, proxies=proxies, seed=seed, version=version) as nemesis:
         cluster = nemesis.cluster
         cluster.start()
-        await cluster.ready()
-        observed = await observe(
+        await cluster.wait_until_ready()
+        observed = await observe_run(
             plan,
             nemesis,
             callers=at_work(cluster, directory / HISTORY, plan, seed),
@@ -77,48 +77,48 @@ async def conduct(
             network=type(nemesis.tools.network).__name__.lower(),
             command=command or f"make chaos PLAN={plan.name} SEED={seed}",
         )
-        recording.keep(observed.dumps, directory / RECORDS)
+        recording.write_dumps(observed.dumps, directory / RECORDS)
         (directory / RUN).write_bytes(msgspec.json.encode(observed.run))
-        return result.judge(*observed)
+        return result.judge_run(*observed)
 
 
-async def _records(nemesis: Nemesis, troubles: list[str]) -> dict[str, Dump]:
+async def _records(nemesis: Nemesis, troubles: list[str]) -> dict[str, NodeDump]:
     cluster = nemesis.cluster
     if troubles:  # those that are left can still show that nothing was lost
         cluster.kill(*(node for node in cluster.running if cluster.exit_code(node) is not None))
     dumps = await dumped(cluster)
-    if isinstance(sink := nemesis.tools.servers.get(Do.STOP_SINK), Sink):
+    if isinstance(sink := nemesis.tools.servers.get(FaultKind.STOP_SINK), Sink):
         try:
             await sink.until_it_has(next(iter(dumps.values())))
-        except Trouble as trouble:
+        except ExpectationFailed as trouble:
             troubles.append(str(trouble))
     return dumps
 
 
-def judged_again(directory: Path) -> Result:
+def judged_again(directory: Path) -> ChaosResult:
     """The verdict on a run that was kept, from its files alone."""
-    run = msgspec.json.decode((directory / RUN).read_bytes(), type=Run)
-    return result.judge(run, recording.history(directory / HISTORY), recording.kept(directory / RECORDS))
+    run = msgspec.json.decode((directory / RUN).read_bytes(), type=ChaosRun)
+    return result.judge_run(run, recording.read_history(directory / HISTORY), recording.read_dumps(directory / RECORDS))
 
 
 @asynccontextmanager
-async def at_work(cluster: LiveCluster, history: Path, plan: Plan, seed: int = 0) -> AsyncIterator[Journal]:
+async def at_work(cluster: LiveCluster, history: Path, plan: Plan, seed: int = 0) -> AsyncIterator[HistoryJournal]:
     """The callers of a plan work during the block. Each request and its answer is in the history."""
-    journal = Journal(history)
-    traffic = Traffic(cluster, cluster.key("operator"), journal, plan, seed)
-    async with working(journal, traffic.run, Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run):
+    journal = HistoryJournal(history)
+    traffic = TrafficGenerator(cluster, cluster.load_key("operator"), journal, plan, seed)
+    async with run_callers(journal, traffic.run, Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run):
         yield journal
 
 
-async def dumped(cluster: LiveCluster) -> dict[str, Dump]:
+async def dumped(cluster: LiveCluster) -> dict[str, NodeDump]:
     """Wait until the running nodes agree, and read what each of them holds.
 
     Raises:
-        Trouble: they do not agree in time.
+        ExpectationFailed: they do not agree in time.
     """
-    agreement = (await cluster.agreed(nodes=len(cluster.running))).agreement()
+    agreement = (await cluster.wait_for_agreement(nodes=len(cluster.running))).find_agreement()
     assert agreement is not None
-    return {node: await exported(cluster.nodes[node], agreement.at_index) for node in cluster.running}
+    return {node: await fetch_node_records(cluster.nodes[node], agreement.at_index) for node in cluster.running}
 
 
 # --- the environment of a run -----------------------------------------------------------------------------------------
@@ -132,9 +132,9 @@ async def world(
     proxies: bool = True,
     seed: int = 0,
     windows: str = "always_open",
-    version: Path = PACKAGES,
-    score: Score = SCORE,
-    span: Callable[[Span], None] | None = None,
+    version: Path = PACKAGE_ROOT,
+    score: BackbeatSimulationSettings = SCORE,
+    span: Callable[[BeatPhase], None] | None = None,
 ) -> AsyncIterator[Nemesis]:
     """A cluster on its network and its disks, prepared for the faults of a plan and not started yet.
 
@@ -149,25 +149,25 @@ async def world(
         network = _network(proxies)
         stack.push_async_callback(network.close)
         cluster = network.attach(cluster)
-        if plan.faults & LINKS:
+        if plan.fault_kinds & NETWORK_FAULTS:
             await network.open()
-        disks = _disks(cluster, plan.disk_mb, stack) if plan.faults & MOUNTED else {}
+        disks = _disks(cluster, plan.disk_mb, stack) if plan.fault_kinds & FILE_SYSTEM_FAULTS else {}
         broker = None
-        if Do.STOP_BROKER in plan.faults and not lacks("nats-server"):
+        if FaultKind.STOP_BROKER in plan.fault_kinds and not lacks("nats-server"):
             broker = NatsServer(cluster.directory, host=network.host)
             stack.callback(broker.close)
             broker.start()
             url = f"nats://{broker.address}"
             unheard: Callable[[str], object] = str  # that beats are lost while the broker is stopped
             playing = asyncio.ensure_future(
-                play(Nats(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
+                publish_beats(Nats(BrokerAccess()), url, score, SystemClock(), span=span, complain=unheard)
             )
-            stack.push_async_callback(end_all, [playing])
+            stack.push_async_callback(cancel_and_wait, [playing])
             for variables in cluster.environment.values():
                 variables |= {"SWOOSH_BACKBEAT_URL": url, "SWOOSH_BACKBEAT_CLUSTER": score.cluster}
-        servers = {do: kind(network.host) for do, kind in SERVERS.items() if do in plan.faults}
+        servers = {do: kind(network.host) for do, kind in SERVERS.items() if do in plan.fault_kinds}
         for server in servers.values():
-            cluster.configure(server.section())
+            cluster.append_config_section(server.section())
             stack.push_async_callback(server.stop)
             await server.start()
         tools = Tools(network, disks, flags, broker, servers)
@@ -178,12 +178,12 @@ async def world(
 
 def _network(proxies: bool) -> Network:
     if proxies:
-        return Proxies()
+        return LinkProxies()
     try:
         return Namespaces()
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         print(f"  proxies instead of namespaces: {reason}", flush=True)
-        return Proxies()
+        return LinkProxies()
 
 
 def _disks(cluster: LiveCluster, size_mb: int, stack: AsyncExitStack) -> dict[str, Disk]:
@@ -191,8 +191,8 @@ def _disks(cluster: LiveCluster, size_mb: int, stack: AsyncExitStack) -> dict[st
     disks = {}
     for node in cluster.nodes:
         try:
-            disks[node] = Disk(cluster.home(node), size_mb)
-        except Unfit as reason:
+            disks[node] = Disk(cluster.get_node_directory(node), size_mb)
+        except UnsupportedOnMachine as reason:
             print(f"  no disks of their own: {reason}", flush=True)
             return disks
         stack.callback(disks[node].close)
@@ -202,21 +202,23 @@ def _disks(cluster: LiveCluster, size_mb: int, stack: AsyncExitStack) -> dict[st
 def _equip(plan: Plan, cluster: LiveCluster, tools: Tools) -> None:
     """Prepare the nodes for the steps of the plan."""
     library: Path | None = None
-    if plan.faults & {Do.FAIL_SYNC, Do.SLOW_DISK}:
+    if plan.fault_kinds & {FaultKind.FAIL_SYNC, FaultKind.SLOW_DISK}:
         try:
             library = disk.failing_sync_library(tools.flags)
-        except Unfit as reason:
+        except UnsupportedOnMachine as reason:
             print(f"  syncs cannot fail here: {reason}", flush=True)
     for node, environment in cluster.environment.items():
-        if plan.faults & MOUNTED:  # a disk of a run is smaller than what a node wants to have left, and is to be filled
+        if (
+            plan.fault_kinds & FILE_SYSTEM_FAULTS
+        ):  # a disk of a run is smaller than what a node wants to have left, and is to be filled
             environment["SWOOSH_DISK_FREE_MIN_MIB"] = "0"
-        if Do.CLOCK in plan.faults:
+        if FaultKind.CLOCK in plan.fault_kinds:
             environment["SWOOSH_CLOCK_OFFSET_FILE"] = str(tools.clock_file(node))
-        if Do.LITTLE_MEMORY in plan.faults:  # else what was freed before would do for a while, or for long
+        if FaultKind.LITTLE_MEMORY in plan.fault_kinds:  # else what was freed before would do for a while, or for long
             environment["MALLOC_MMAP_THRESHOLD_"] = "65536"
         if library:
             environment["LD_PRELOAD"] = str(library)
             environment["CHAOS_SYNC_FAILS"] = str(tools.sync_flag(node))
             environment["CHAOS_SYNC_DELAY"] = str(tools.sync_delay(node))
-        if Do.SWAP in plan.faults:
-            disk.keep(cluster.home(node), tools.flags / f"as-initialised-{node}")
+        if FaultKind.SWAP in plan.fault_kinds:
+            disk.keep(cluster.get_node_directory(node), tools.flags / f"as-initialised-{node}")

@@ -12,7 +12,7 @@ from typing import Any
 
 from chaos.live.ballot import certificate
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Trouble
+from cluster.chaos.programs import ExpectationFailed
 from swoosh import quorum
 from swoosh.client import Accepted, Client, Refused
 from swoosh.hashing import digest
@@ -37,10 +37,10 @@ class ScriptedProject:
     async def follow(self) -> None:
         """Find the leader, and send to its followers from now on."""
         await self.close()
-        self.leader = await self.cluster.ready()
+        self.leader = await self.cluster.wait_until_ready()
         followers = [node for node in self.cluster.running if node != self.leader]
         for name in ("proposer", "operator", "provider", *ROLES.values()):
-            client = self.cluster.client(name, via=[*followers, self.leader])
+            client = self.cluster.open_client(name, via=[*followers, self.leader])
             self._clients[name] = await self._stack.enter_async_context(client)
 
     async def close(self) -> None:
@@ -57,7 +57,7 @@ class ScriptedProject:
             transition, inputs=inputs, project=PROJECT, window_id=await self.window_id(window), on_stale="resubmit"
         )
         if not isinstance(outcome, Accepted) and not self.is_closed(window, outcome):
-            raise Trouble(f"{transition} by {who}: {outcome}{self.cluster.logs()}")
+            raise ExpectationFailed(f"{transition} by {who}: {outcome}{self.cluster.format_log_tails()}")
         return isinstance(outcome, Accepted)
 
     def is_closed(self, window: str, outcome: object) -> bool:
@@ -68,7 +68,7 @@ class ScriptedProject:
         """A provider's signed fact."""
         outcome = await self._clients["provider"].fact(kind, subject, body)
         if isinstance(outcome, Refused):
-            raise Trouble(f"fact {kind}/{subject}: {outcome}{self.cluster.logs()}")
+            raise ExpectationFailed(f"fact {kind}/{subject}: {outcome}{self.cluster.format_log_tails()}")
 
     async def reaches(self, region: str, phase: str) -> None:
         """Wait for the automatic proposals that follow from the facts."""
@@ -86,7 +86,7 @@ class ScriptedProject:
 
     def principals(self, names: Sequence[str]) -> list[str]:
         """The principals of these keys."""
-        return [self.cluster.key(name).principal for name in names]
+        return [self.cluster.load_key(name).principal for name in names]
 
     async def window_id(self, window: str) -> str:
         """The window that a transition of this class must name."""
@@ -124,7 +124,7 @@ async def seat(project: ScriptedProject) -> None:
     for role, agent in ROLES.items():
         await project.act(agent, "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent})
     council, cluster = await project.region("Council"), project.cluster
-    voters = [cluster.key(name) for name in ELECTORS[: council["Threshold"]]]
+    voters = [cluster.load_key(name) for name in ELECTORS[: council["Threshold"]]]
     inputs = certificate(cluster.cluster_id, PROJECT, council, voters)
     await project.act("proposer", "COUNCIL_QUORUM_CERT", inputs)
 

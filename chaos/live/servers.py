@@ -14,10 +14,10 @@ from contextlib import AsyncExitStack
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from cluster.chaos.checker.agreement import Dump
-from cluster.chaos.plan import Do
-from cluster.chaos.programs import Trouble, free_port
-from cluster.http.connections import listening
+from cluster.chaos.checker.agreement import NodeDump
+from cluster.chaos.plan import FaultKind
+from cluster.chaos.programs import ExpectationFailed, find_free_port
+from cluster.http.connections import serve_app_on_port
 from cluster.runtime.clock import SystemClock
 from cluster.security.node_key import NodeKey
 from cluster.standins import kaching
@@ -38,7 +38,7 @@ class Server(ABC):
     """Where nodes post their requests."""
 
     def __init__(self, host: str) -> None:
-        self._host, self._port = host, free_port()
+        self._host, self._port = host, find_free_port()
         self.url = f"http://{host}:{self._port}"
         self._running = AsyncExitStack()
 
@@ -55,7 +55,7 @@ class Server(ABC):
         app = web.Application()
         app.router.add_post(self.path, self._serve)
         await self._running.enter_async_context(
-            listening(app, self._host, self._port, shutdown_seconds=FAREWELL_SECONDS)
+            serve_app_on_port(app, self._host, self._port, shutdown_seconds=FAREWELL_SECONDS)
         )
 
     async def _serve(self, request: web.Request) -> web.Response:
@@ -76,8 +76,10 @@ class Authority(Server):
 
     def __init__(self, host: str) -> None:
         super().__init__(host)
-        self._authority = kaching.Authority(NodeKey.of(Ed25519PrivateKey.generate()), LICENSE, SECRET, SystemClock())
-        self._authority.change({"life_ms": LICENSE_MS})
+        self._authority = kaching.SimulatedLicenseAuthority(
+            NodeKey.from_private_key(Ed25519PrivateKey.generate()), LICENSE, SECRET, SystemClock()
+        )
+        self._authority.update_behaviour({"life_ms": LICENSE_MS})
 
     def section(self) -> str:
         named = {"url": self.url, "license_id": LICENSE, "public_key": self._authority.public_key}
@@ -85,7 +87,7 @@ class Authority(Server):
         return "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
 
     def answer(self, body: bytes) -> web.Response:
-        said = self._authority.answer(LICENSE, f"Bearer {SECRET}", body)
+        said = self._authority.handle_token_request(LICENSE, f"Bearer {SECRET}", body)
         return web.Response(status=said.status, body=said.body)
 
 
@@ -127,26 +129,26 @@ class Sink(Server):
         self.got[record["project"]].add(record["delivery"]["seq"])
         return web.Response(status=204)
 
-    async def until_it_has(self, dump: Dump) -> None:
+    async def until_it_has(self, dump: NodeDump) -> None:
         """Wait for the record of every step that a node holds.
 
         Raises:
-            Trouble: some did not come in time.
+            ExpectationFailed: some did not come in time.
         """
         deadline = time.monotonic() + DELIVERED_WITHIN_SECONDS
         while lacking := list(self._lacking(dump)):
             if time.monotonic() >= deadline:
-                raise Trouble(f"records never delivered: {len(lacking)}, the first is {lacking[0]}")
+                raise ExpectationFailed(f"records never delivered: {len(lacking)}, the first is {lacking[0]}")
             await asyncio.sleep(LOOK_SECONDS)
 
-    def _lacking(self, dump: Dump) -> Iterator[str]:
+    def _lacking(self, dump: NodeDump) -> Iterator[str]:
         for project, lines in dump.items():
             yield from (f"{project}/{n}" for n in range(1, lines.count(b"\n") + 1) if n not in self.got[project])
 
 
-SERVERS: Mapping[Do, Callable[[str], Server]] = {
-    Do.STOP_AUTHORITY: Authority,
-    Do.STOP_TOOL_SERVER: ToolServer,
-    Do.STOP_SINK: Sink,
+SERVERS: Mapping[FaultKind, Callable[[str], Server]] = {
+    FaultKind.STOP_AUTHORITY: Authority,
+    FaultKind.STOP_TOOL_SERVER: ToolServer,
+    FaultKind.STOP_SINK: Sink,
 }
 """Each by the fault that stops it. A run has those whose fault is in its plan."""

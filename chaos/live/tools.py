@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from cluster.chaos.programs import Unfit
+from cluster.chaos.programs import UnsupportedOnMachine
 
 SOURCES = {
     "nginx": "Debian: nginx-light",
@@ -29,18 +29,18 @@ def lacks(program: str) -> str:
 def require(program: str) -> None:
     """Raises Unfit: this program is not installed."""
     if reason := lacks(program):
-        raise Unfit(reason)
+        raise UnsupportedOnMachine(reason)
 
 
 def git(folder: Path, *words: str | Path, send: bytes = b"") -> bytes:
     """What a git command prints. ``send`` is its standard input.
 
     Raises:
-        Unfit: it failed.
+        UnsupportedOnMachine: it failed.
     """
     done = subprocess.run(["git", "-C", folder, *words], input=send, capture_output=True, check=False)
     if done.returncode:
-        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
+        raise UnsupportedOnMachine(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
     return done.stdout
 
 
@@ -48,12 +48,12 @@ def unpacked(commit: str, folder: Path) -> Path:
     """Put an earlier version into a new folder, from which nodes can run with today's packages.
 
     Raises:
-        Unfit: this repository does not have it.
+        UnsupportedOnMachine: this repository does not have it.
     """
     command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml"]
     done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
     if done.returncode:
-        raise Unfit(f"the repository has no commit {commit}")
+        raise UnsupportedOnMachine(f"the repository has no commit {commit}")
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", str(folder)], input=done.stdout, check=True)
     compileall.compile_dir(folder, quiet=1)  # every start would compile it again where no bytecode may be written

@@ -61,7 +61,7 @@ async def sample(cluster: LiveCluster, directory: Path, host: Host) -> None:
             await asyncio.sleep(LOOK_SECONDS)
             for node in cluster.running:
                 with suppress(OSError, KeyError):  # it has just ended
-                    use = await asyncio.to_thread(look, cluster.home(node), node, cluster.pid(node))
+                    use = await asyncio.to_thread(look, cluster.get_node_directory(node), node, cluster.pid(node))
                     file.write(msgspec.json.encode(msgspec.structs.replace(use, speed=host.since(window))) + b"\n")
             file.flush()
 

@@ -17,8 +17,8 @@ from typing import NamedTuple
 from chaos.live.disk import run, unmount
 from chaos.live.tools import require
 from chaos.power.recorder import MARK
-from cluster.chaos.programs import Unfit
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
 
 SECTOR = 512
 SIZE_MB = 768
@@ -44,20 +44,22 @@ class RecordedDisk:
         self.blank, self._image, self._device = (directory / name for name in ("blank", "image", "device"))
         self.record = directory / "record"
         if os.geteuid():
-            raise Unfit("a recorded disk needs root")
+            raise UnsupportedOnMachine("a recorded disk needs root")
         require(KINDS[kind][0])
         with self.blank.open("wb") as file:
             file.truncate(SIZE_MB << 20)
         run(*KINDS[kind], str(self.blank))
         run("cp", "--sparse=always", str(self.blank), str(self._image))
         self._device.touch()
-        command = python_command("chaos.power.recorder", self._image, self.record, self._device)
-        self._recorder = ChildProcess(command, stderr=Stream.INHERITED, group=ProcessGroup.INHERITED).start_blocking()
+        command = build_python_command("chaos.power.recorder", self._image, self.record, self._device)
+        self._recorder = ChildProcess(
+            command, stderr=StdioTarget.INHERITED, group=ProcessGroup.INHERITED
+        ).start_blocking()
         deadline = time.monotonic() + SECONDS
         while not self._device.stat().st_size:
             if self._recorder.poll() is not None or time.monotonic() > deadline:
                 self._recorder.kill()
-                raise Unfit("the recorder of the disk did not start: is there /dev/fuse?")
+                raise UnsupportedOnMachine("the recorder of the disk did not start: is there /dev/fuse?")
             time.sleep(0.05)
         run("mount", "-o", "loop", str(self._device), str(place))
 

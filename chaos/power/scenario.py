@@ -23,8 +23,8 @@ from chaos.live.disk import run, unmount
 from chaos.output import append
 from chaos.power.disk import RecordedDisk, cuts, mount, writes
 from cluster import config
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import RunVerdict
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
 from cluster.storage.kv import RocksKeyValue
@@ -50,32 +50,35 @@ class Step(NamedTuple):
 
 async def conduct(
     times: int, seconds: float, seed: int, kinds: Sequence[str], directory: Path, *, lying: bool
-) -> Ending:
+) -> RunVerdict:
     """Let one node be busy for so long on each kind of file system, and judge so many lost powers in all.
 
     With ``lying``, the disks ignore flushes, so the run has to fail.
     """
-    endings = set[Ending]()
+    endings = set[RunVerdict]()
     for kind in kinds:
         place = directory / kind
         place.mkdir()
         cluster = LiveCluster.create(place / "cluster", nodes=1)
         try:
             steps = await record(cluster, place, kind, seconds)
-        except Unfit as error:
+        except UnsupportedOnMachine as error:
             print(f"{kind} was left out: {error}", flush=True)
             continue
         endings.add(await lose(cluster, place, steps, times // len(kinds), f"{seed}/{kind}", lying=lying))
-    return next((each for each in (Ending.VIOLATED, Ending.INVALID, Ending.HELD) if each in endings), Ending.INVALID)
+    return next(
+        (each for each in (RunVerdict.VIOLATED, RunVerdict.INVALID, RunVerdict.HELD) if each in endings),
+        RunVerdict.INVALID,
+    )
 
 
 async def lose(
     cluster: LiveCluster, directory: Path, steps: list[Step], times: int, seed: str, *, lying: bool
-) -> Ending:
+) -> RunVerdict:
     """Judge the recorded disk after so many lost powers."""
     if len(steps) < ENOUGH:
         print(f"{seed}: only {len(steps)} steps were acknowledged, which proves nothing")
-        return Ending.INVALID
+        return RunVerdict.INVALID
     blank, journal = directory / "blank", directory / "record"
     ends = [write.end for write in writes(journal)]
     first = bisect.bisect(ends, steps[0].position)
@@ -92,13 +95,13 @@ async def lose(
         f"{seed}: power was lost {times:,} times in {len(ends):,} writes and {len(steps):,} steps: {len(found)} faults"
     )
     append("power-cuts", {"seed": seed, "times": times, "writes": len(ends), "steps": len(steps), "faults": found})
-    return Ending.VIOLATED if found else Ending.HELD
+    return RunVerdict.VIOLATED if found else RunVerdict.HELD
 
 
 async def record(cluster: LiveCluster, directory: Path, kind: str, seconds: float) -> list[Step]:
     """Let the node work on a recorded disk. The steps it acknowledged, in order."""
     [node] = cluster.nodes
-    home = cluster.home(node)
+    home = cluster.get_node_directory(node)
     aside = home.rename(home.with_name("before"))
     home.mkdir()
     disk = RecordedDisk(directory, home, kind)
@@ -106,7 +109,7 @@ async def record(cluster: LiveCluster, directory: Path, kind: str, seconds: floa
         shutil.copytree(aside, home, dirs_exist_ok=True)
         run("sync", "-f", str(home))
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         steps, end = list[Step](), time.monotonic() + seconds
         async with asyncio.TaskGroup() as callers:
             for number in range(CALLERS):
@@ -123,7 +126,7 @@ async def record(cluster: LiveCluster, directory: Path, kind: str, seconds: floa
 
 async def call(cluster: LiveCluster, disk: RecordedDisk, project: str, end: float, steps: list[Step]) -> None:
     """One step after the other in a project of its own."""
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         names = ["PROJECT_CREATED"]
         while time.monotonic() < end:
             name = names.pop()
@@ -139,12 +142,12 @@ async def call(cluster: LiveCluster, disk: RecordedDisk, project: str, end: floa
 async def judge(cluster: LiveCluster, image: Path, known: list[Step], number: int) -> str | None:
     """What is wrong with the store on a disk that lost power, or None. ``known`` are the steps it must hold."""
     [node] = cluster.nodes
-    home = cluster.home(node)
+    home = cluster.get_node_directory(node)
     refusal = mount(image, home)
     if refusal is not None:
         return f"the file system does not mount: {refusal}"
     try:
-        settings = config.load(home / "swoosh.toml")
+        settings = config.load_config(home / "swoosh.toml")
         condition = store_files.diagnose_store(settings, None if number % READ_WHOLE else config.packaged_chart())
         if condition.exit_code is not None:
             return f"the store does not open: {condition.reason}"
@@ -160,7 +163,7 @@ async def judge(cluster: LiveCluster, image: Path, known: list[Step], number: in
         unmount(home)
 
 
-def last_index(settings: config.Config) -> int:
+def last_index(settings: config.NodeConfig) -> int:
     """Where the log of a stopped node ends."""
     with ExitStack() as stack:
         kv = RocksKeyValue.open(settings.store_path)
@@ -173,9 +176,9 @@ def last_index(settings: config.Config) -> int:
 async def told(cluster: LiveCluster, known: list[Step]) -> str | None:
     """Start a node on the store. Which acknowledged step it does not tell as before, or None."""
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     newest = {step.project: step for step in known}
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         for step in newest.values():
             held = await client.recorded(step.key, step.project)
             if held is None or held.state_post_hash != step.state:

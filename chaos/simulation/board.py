@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.state import MergeQueue, Tasks
 from swoosh.wal import WalRecord
 
@@ -68,4 +68,4 @@ def faults(board: Tasks, records: Sequence[WalRecord]) -> Iterator[str]:
 
 
 def _object_id(name: str) -> str:
-    return digest_hex("simulation", name.encode())[:40]
+    return compute_hex_digest("simulation", name.encode())[:40]

@@ -20,8 +20,8 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process, Stop
 from chaos.simulation.retention.checks import RetentionChecks
 from chaos.simulation.virtual_time import EPOCH_US
-from cluster.chaos.checker.agreement import Dump, check
-from cluster.chaos.checker.history import Event
+from cluster.chaos.checker.agreement import NodeDump, check_consistency
+from cluster.chaos.checker.history import HistoryEvent
 from cluster.integrity import stored, verify
 from cluster.raft.driver import Role
 from cluster.raft.journal import META_KEY, decode_meta
@@ -219,7 +219,7 @@ class Checks(NodeObserver):
 
     # --- when it is over ----------------------------------------------------------------------------------------------
 
-    def at_the_end(self, history: list[Event]) -> None:
+    def at_the_end(self, history: list[HistoryEvent]) -> None:
         """With every fault over, all nodes are equal, and everything that clients were told is true."""
         context = self._context
         hosts = {name: self._hosts[name] for name in context.members}
@@ -250,9 +250,9 @@ class Checks(NodeObserver):
             for project, _ in store.projects()
         }
 
-    def _check_history(self, history: list[Event], chains: Mapping[str, Dump]) -> None:
+    def _check_history(self, history: list[HistoryEvent], chains: Mapping[str, NodeDump]) -> None:
         plan, keys = self._context.plan, self.retention.keys
-        found = check(
+        found = check_consistency(
             keys.renamed(history),
             chains,
             converged=True,

@@ -22,16 +22,16 @@ from chaos.simulation.plan import Step
 from chaos.simulation.retention import planted
 from chaos.simulation.retention.old_requests import OldRequests, RecordingHttp
 from chaos.workload.solo import next_chart
-from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, Read
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.client import Client
 from swoosh.client.answers import Accepted, Outcome, Refused, Rejected, Unavailable
 from swoosh.client.client import Draft
 from swoosh.client.retry import Policy
-from swoosh.hashing import GENESIS, digest
+from swoosh.hashing import GENESIS_STATE_HASH, digest
 from swoosh.principal import NODE_ROLES
 from swoosh.proposal import CLUSTER, inputs_hash
-from swoosh.state import GENESIS_HASH, MergeQueue
+from swoosh.state import EMPTY_PROJECT_STATE_HASH, MergeQueue
 
 STALENESS_SECONDS = 5.0 + 1.0
 """How old a local read may be: the default of `max_staleness`, plus the time of the answer."""
@@ -49,7 +49,7 @@ class Clients:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self.history: list[Event] = []
+        self.history: list[HistoryEvent] = []
         self.old_requests = OldRequests(context)
         self._clients: dict[str, Client] = {}
         self._sent: list[tuple[str, str, dict[str, Any], str]] = []
@@ -117,10 +117,10 @@ class Clients:
 
     async def _stale(self, client: Client, name: str, project: str) -> None:
         """Propose a transition decided on an old HEAD."""
-        heads = self._heads.get(project, [GENESIS_HASH])
+        heads = self._heads.get(project, [EMPTY_PROJECT_STATE_HASH])
         head = self._context.chance.pick(heads[-5:], "stale", self._serial)
         await self._propose(
-            client, name, project, "CONTROL_PAUSED" if head != GENESIS_HASH else "PROJECT_CREATED", head
+            client, name, project, "CONTROL_PAUSED" if head != EMPTY_PROJECT_STATE_HASH else "PROJECT_CREATED", head
         )
 
     async def _apart(self, client: Client, name: str, project: str) -> None:
@@ -209,7 +209,9 @@ class Clients:
         queue = msgspec.convert(state.projection["Tasks"].get("Queue", {}), MergeQueue)
         passes, resets = chance.at("check passes", task) < CHECKS_PASS, chance.at("resets", task) < RESETS
         for transition, inputs in board.steps(task, queue, passes=passes, resets=resets):
-            outcome = await self._told(client, name, project, transition, inputs, self._key_for(name), GENESIS)
+            outcome = await self._told(
+                client, name, project, transition, inputs, self._key_for(name), GENESIS_STATE_HASH
+            )
             if not isinstance(outcome, Accepted):
                 return
 
@@ -218,7 +220,7 @@ class Clients:
         task = self._key_for(name)
         added = {"tasks": [{"id": task, "title": "a story"}]}
         for transition, inputs in ("TASKS_ADDED", added), ("TASK_DROPPED", {"task": task, "reason": "a story"}):
-            await self._told(client, name, project, transition, inputs, self._key_for(name), GENESIS)
+            await self._told(client, name, project, transition, inputs, self._key_for(name), GENESIS_STATE_HASH)
 
     async def _activate(self, client: Client, name: str, project: str) -> None:
         """Put the statechart of the next version into force."""
@@ -260,7 +262,9 @@ class Clients:
         text = planted.text_of(project)
 
         async def propose(transition: str, inputs: dict[str, Any]) -> None:
-            await self._told(client, name, project, transition, inputs, f"{text}-{self._key_for(name)}", GENESIS)
+            await self._told(
+                client, name, project, transition, inputs, f"{text}-{self._key_for(name)}", GENESIS_STATE_HASH
+            )
 
         await propose("PROJECT_CREATED", {"brief": text})
         await client.ready(project)
@@ -287,7 +291,7 @@ class Clients:
         """Read HEAD and the phase of the pause. The phase is empty if the project does not exist."""
         start = self._context.loop.time()
         state = await client.state(project, projection=("Pause",))
-        head = GENESIS_HASH if state is None else state.state_hash
+        head = EMPTY_PROJECT_STATE_HASH if state is None else state.state_hash
         node = name if state is None else state.node
         self.history.append(Read(project, node, start, self._context.loop.time(), head, session=name))
         self._seen[name] = max(self._seen[name], 0 if state is None else state.index)
@@ -349,7 +353,7 @@ class Clients:
             case Accepted():
                 event = Attempt(
                     *asked,
-                    verdict=Verdict.ACCEPTED,
+                    verdict=ProposalVerdict.ACCEPTED,
                     state_pre_hash=outcome.state_pre_hash,
                     state_post_hash=outcome.state_post_hash,
                     seq=outcome.seq,
@@ -358,9 +362,9 @@ class Clients:
                 )
                 self._seen[name] = max(self._seen[name], outcome.index)
             case Refused():
-                event = Attempt(*asked, verdict=Verdict.REFUSED, code=outcome.code, head=outcome.state_hash)
+                event = Attempt(*asked, verdict=ProposalVerdict.REFUSED, code=outcome.code, head=outcome.state_hash)
             case _:
-                event = Attempt(*asked, verdict=Verdict.UNKNOWN)
+                event = Attempt(*asked, verdict=ProposalVerdict.UNKNOWN)
         self.history.append(event)
 
     def _key_for(self, name: str) -> str:

@@ -16,11 +16,11 @@ from chaos.simulation.virtual_time import EPOCH_US, NodeClock, VirtualLoop
 from chaos.workload.solo import next_build, the_chart
 from cluster.cli.init import KEY_ROLES
 from cluster.security.node_key import NodeKey
-from cluster.security.tls import PeerContext
+from cluster.security.tls import PeerPortTlsContext
 from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
 from swoosh.client import Key
-from swoosh.genesis import Genesis, Registered
+from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.hashing import digest_bytes
 from swoosh.principal import NODE_ROLES
 
@@ -54,7 +54,7 @@ class Context:
     """Those that an operator is changing to, until the change has ended."""
     servers: dict[str, Server] = field(default_factory=dict)
     """The process of each node that runs now."""
-    peer_context: PeerContext = field(default_factory=lambda: PeerContext(ssl.PROTOCOL_TLS_SERVER))
+    peer_context: PeerPortTlsContext = field(default_factory=lambda: PeerPortTlsContext(ssl.PROTOCOL_TLS_SERVER))
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -77,8 +77,8 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     node_keys = {name: node_key(f"{plan.seed}/{name}") for name in plan.names}
     client_keys = {name: Key.from_seed(digest_bytes(name.encode())) for name in KEY_ROLES}
     first = plan.names[: plan.nodes]
-    nodes = [Registered(name, node_keys[name].principal, NODE_ROLES) for name in first]
-    clients = [Registered(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
+    nodes = [GenesisIdentity(name, node_keys[name].principal, NODE_ROLES) for name in first]
+    clients = [GenesisIdentity(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
     skew = {} if plan.max_skew_ms == SKEW_MS else {"max_skew_ms": plan.max_skew_ms}
     genesis = Genesis(
         nonce=f"{plan.seed:0{2 * genesis_document.NONCE_BYTES}x}"[-2 * genesis_document.NONCE_BYTES :],
@@ -108,4 +108,4 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
 
 def node_key(seed: str) -> NodeKey:
     """The same key for the same text."""
-    return NodeKey.of(Ed25519PrivateKey.from_private_bytes(digest_bytes(seed.encode())))
+    return NodeKey.from_private_key(Ed25519PrivateKey.from_private_bytes(digest_bytes(seed.encode())))

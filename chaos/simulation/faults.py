@@ -65,7 +65,7 @@ class Faults:
         """End every fault, also those still to come, and start every node."""
         for due in self._due:
             due.cancel()
-        exits.disarm()
+        exits.disarm_failpoints()
         self._network.heal()
         self._systems.mend()
         for host in self._hosts.values():
@@ -108,7 +108,7 @@ class Faults:
                 self._later(step.seconds, process.machine.start)
                 raise ProcessEnded
 
-        exits.arm(failpoint, 1, crash)
+        exits.arm_failpoint(failpoint, 1, crash)
 
     def _do_crash_all(self, _: str, step: Step) -> None:
         for number, host in enumerate(self._hosts.values()):
@@ -195,7 +195,7 @@ class Faults:
 
     def _do_license(self, _: str, step: Step) -> None:
         """The authority refuses the license, asks nodes to wait, or gives licenses that live longer."""
-        self._systems.authority.change(step.with_)
+        self._systems.authority.update_behaviour(step.with_)
         self._later(step.seconds, self._systems.license_as_usual)
 
     # --- damaged disks ------------------------------------------------------------------------------------------------

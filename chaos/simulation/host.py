@@ -15,7 +15,7 @@ from cluster.storage.kv import KeyValue, KeyValueBatch, MemoryKeyValue, MemoryTa
 from cluster.storage.snapshot_install import MemoryInbox
 from cluster.storage.snapshots import MemorySnapshotStorage
 from cluster.storage.sync_marker import MemoryWitness, SyncMark
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 P = TypeVar("P", bound=Process)
 
@@ -50,7 +50,7 @@ class Host(Generic[P]):
         """The next process of this machine."""
         raise NotImplementedError
 
-    def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
+    def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
         """What is wrong with a store that a peer sent."""
         return None
 
@@ -141,9 +141,9 @@ class Disk(MemoryKeyValue):
             return
         self._step()
         if self._host.full:
-            exits.fatal(ExitCode.DISK, "store write failed", error="No space left on device")
+            exits.exit_fatally(ExitCode.DISK, "store write failed", error="No space left on device")
         if sync and self._host.sync_fails:
-            exits.fatal(ExitCode.DISK, "store write failed", error="Input/output error")
+            exits.exit_fatally(ExitCode.DISK, "store write failed", error="Input/output error")
         super().write(batch, sync=sync)
         self._step()
 

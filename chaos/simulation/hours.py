@@ -17,7 +17,7 @@ from types import FunctionType, ModuleType
 from chaos.simulation.node import NodeHost, NodeProcess
 from chaos.simulation.plan import Draft, Plan, add_calls
 from chaos.simulation.run import Simulation
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 from cluster.storage.kv import MemoryKeyValue
 
 SEED, NODES, CALLS_A_SECOND = 1, 3, 0.1
@@ -30,7 +30,7 @@ Held = Counter[str]
 """Bytes, by the type of the objects."""
 
 
-def conduct(hours: float) -> Ending:
+def conduct(hours: float) -> RunVerdict:
     """Let the time pass without a fault, tell what each node holds meanwhile, and judge it."""
     plan = _plan(hours * 3600)
     seen: dict[str, list[Held]] = {name: [] for name in plan.names}
@@ -47,7 +47,7 @@ def conduct(hours: float) -> Ending:
             simulation.look_at(plan.seconds * number / LOOKS, look)
         violation = simulation.go()
     wrong = [str(violation)] if violation else [f"{name} {how}" for name in seen if (how := growth(seen[name]))]
-    ending = Ending.VIOLATED if wrong else Ending.HELD
+    ending = RunVerdict.VIOLATED if wrong else RunVerdict.HELD
     print(*wrong, f"hours: {ending.name}", sep="\n")
     return ending
 

@@ -8,8 +8,8 @@ from typing import Any, Protocol, cast
 
 from aiohttp import web
 
-from cluster.security.tls import PeerContext, PeerName
-from swoosh.client.transport import Reply
+from cluster.security.tls import PeerName, PeerPortTlsContext
+from swoosh.client.transport import HttpReply
 
 
 class Server(Protocol):
@@ -83,7 +83,7 @@ class Connection(asyncio.Transport):
 class Certificate:
     """The TLS certificate of a member, as the server sees it."""
 
-    def __init__(self, name: PeerName, context: PeerContext) -> None:
+    def __init__(self, name: PeerName, context: PeerPortTlsContext) -> None:
         self._name, self.context = name, context
 
     def getpeercert(self) -> dict[str, Any]:
@@ -97,7 +97,7 @@ def request_bytes(method: str, target: str, headers: Mapping[str, str], body: by
     return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
 
 
-def reply_of(data: bytes) -> Reply:
+def reply_of(data: bytes) -> HttpReply:
     """Parse the bytes that a server sent before it closed the connection."""
     head, _, body = data.partition(b"\r\n\r\n")
     status, *lines = head.decode("latin-1").split("\r\n")
@@ -106,7 +106,7 @@ def reply_of(data: bytes) -> Reply:
     if "chunked" in headers.get("transfer-encoding", ""):
         body = _joined(body)
     headers.pop("date", None)  # it tells the time of this machine, not of the simulation
-    return Reply(int(status.split(" ")[1]), headers, body)
+    return HttpReply(int(status.split(" ")[1]), headers, body)
 
 
 def _joined(chunks: bytes) -> bytes:

@@ -14,10 +14,10 @@ from urllib.parse import urlsplit
 
 from chaos.simulation.context import Context
 from chaos.simulation.http import Server, reply_of, request_bytes
-from cluster.network.outbound import Call, Unreachable
+from cluster.network.outbound import OutboundCall, UnreachableError
 from cluster.network.outbound import Reply as OutsideReply
-from cluster.runtime.clock import Bell, Clock, done_by
-from swoosh.client.transport import Declined, Lost, NotSent, Reply
+from cluster.runtime.clock import Clock, WakeupSignal, wait_until_deadline
+from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost, StreamRefused
 
 LATENCY = (0.0002, 0.003)
 RETRANSMIT_SECONDS = 0.2
@@ -33,7 +33,7 @@ class ClientHttp:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         context, clock, parts = self._context, self._clock, urlsplit(url)
         self._count += 1
         draw = (self._name, self._count)
@@ -41,24 +41,24 @@ class ClientHttp:
         await clock.sleep(context.chance.between(*LATENCY, "to", *draw))
         server = context.servers.get(str(parts.hostname))
         if server is None or not server.listening:
-            raise NotSent(f"{url}: connection refused")
+            raise RequestNotSent(f"{url}: connection refused")
         fate, rates = context.chance.at("fate", *draw), context.losses
         if fate < rates.lost_requests:
             await clock.sleep(max(0.0, deadline - clock.monotonic()))
-            raise Lost(f"{url}: no answer within {timeout} s")
+            raise ResponseLost(f"{url}: no answer within {timeout} s")
         raw = request_bytes(method, url.partition(parts.netloc)[2] or "/", headers, body or b"")
         answer = server.ask(raw)
         if fate > 1 - rates.doubled:
             clock.call_later(context.chance.between(0.0, 1.0, "again", *draw), lambda: _repeat(server, raw))
         if (
-            not await done_by(clock, deadline, answer)
+            not await wait_until_deadline(clock, deadline, answer)
             or rates.lost_requests <= fate < rates.lost_requests + rates.lost_replies
         ):
-            raise Lost(f"{url}: no answer within {timeout} s")
+            raise ResponseLost(f"{url}: no answer within {timeout} s")
         data = answer.result()
         await clock.sleep(context.chance.between(*LATENCY, "back", *draw))
         if not data:
-            raise Lost(f"{url}: the connection was closed")
+            raise ResponseLost(f"{url}: the connection was closed")
         return reply_of(data)
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
@@ -68,29 +68,29 @@ class ClientHttp:
         await clock.sleep(latency)
         server = context.servers.get(str(parts.hostname))
         if server is None or not server.listening:
-            raise NotSent(f"{url}: connection refused")
-        received, bell, head = bytearray(), Bell(), b""
+            raise RequestNotSent(f"{url}: connection refused")
+        received, bell, head = bytearray(), WakeupSignal(), b""
 
         def receive(data: bytes) -> None:
             received.extend(data)
-            bell.ring()
+            bell.wake()
 
         closed = server.stream(request_bytes("GET", url.partition(parts.netloc)[2], headers, b"", "1.0"), receive)
-        closed.add_done_callback(lambda _: bell.ring())
+        closed.add_done_callback(lambda _: bell.wake())
         try:
             while True:
                 if b"\n" not in received and not closed.done():
-                    await bell.rest(clock, idle)
+                    await bell.wait_for_wakeup(clock, idle)
                     await clock.sleep(latency)
                 if b"\n" not in received:
-                    raise Lost(f"{url}: the stream was closed, or silent for {idle} s")
+                    raise ResponseLost(f"{url}: the stream was closed, or silent for {idle} s")
                 if head:
                     line, _, received[:] = received.partition(b"\n")
                     yield bytes(line)
                     continue
                 head = bytes(received)
                 if (reply := reply_of(head)).status != HTTPStatus.OK:
-                    raise Declined(url, reply)
+                    raise StreamRefused(url, reply)
                 received[:] = reply.body
         finally:
             closed.cancel()
@@ -105,7 +105,7 @@ def _repeat(server: Server, raw: bytes) -> None:
 
 
 class PeerHttp:
-    """From a node to another: `cluster.network.outbound.PeerHttp`, with the same errors."""
+    """From a node to another: `cluster.network.outbound.PeerHttpClient`, with the same errors."""
 
     def __init__(self, context: Context, me: str, clock: Clock) -> None:
         self._context, self._me, self._clock = context, me, clock
@@ -119,12 +119,12 @@ class PeerHttp:
         sent, count = b"".join([part async for part in body]), self._count
         server = context.servers.get(peer)
         if server is None:
-            raise Unreachable(f"{peer}: the connection was closed")
+            raise UnreachableError(f"{peer}: the connection was closed")
         data = await server.ask(request_bytes("POST", path, headers, sent), member=self._me)
         await self._clock.sleep(self._latency(peer, "back", count))
         await self._packets_pass(peer)
         if not data:
-            raise Unreachable(f"{peer}: the connection was closed")
+            raise UnreachableError(f"{peer}: the connection was closed")
         reply = reply_of(data)
         return reply.status, reply.body
 
@@ -134,7 +134,7 @@ class PeerHttp:
         await self._packets_pass(peer)
         server = self._context.servers.get(peer)
         if server is None or not server.listening:
-            raise Unreachable(f"{peer}: connection refused")
+            raise UnreachableError(f"{peer}: connection refused")
 
     def _latency(self, peer: str, *what: object) -> float:
         return self._context.chance.between(*LATENCY, "hop", self._me, peer, self._count, *what)
@@ -149,7 +149,7 @@ class PeerHttp:
 
 
 class OutsideHttp:
-    """From one process of a node to outside systems: `cluster.network.outbound.Http`."""
+    """From one process of a node to outside systems: `cluster.network.outbound.OutboundHttpTransport`."""
 
     def __init__(
         self, context: Context, ask: Callable[[str, bytes], asyncio.Future[bytes]], clock: Clock, draw: tuple[str, int]
@@ -158,7 +158,7 @@ class OutsideHttp:
         self._context, self._ask, self._clock, self._draw = context, ask, clock, draw
         self._count = 0
 
-    async def send(self, call: Call, patience: float) -> OutsideReply:
+    async def send(self, call: OutboundCall, patience: float) -> OutsideReply:
         """Raises OSError if no answer comes."""
         context, clock = self._context, self._clock
         self._count += 1
@@ -175,7 +175,7 @@ class OutsideHttp:
         if fate > 1 - rates.doubled:
             late = context.chance.between(0.0, 1.0, "again", *draw)
             context.loop.call_later(late, self._ask, call.system, raw, context=Variables())
-        if not await done_by(clock, deadline, answer) or fate < rates.lost_requests + rates.lost_replies:
+        if not await wait_until_deadline(clock, deadline, answer) or fate < rates.lost_requests + rates.lost_replies:
             return await self._no_answer(deadline)
         await clock.sleep(context.chance.between(*LATENCY, "back", *draw))
         if not answer.result():

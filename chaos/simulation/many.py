@@ -11,7 +11,7 @@ from typing import Any
 
 from chaos.simulation.plan import Plan
 from chaos.simulation.run import Result
-from cluster.runtime.system import end_with_parent
+from cluster.runtime.system import exit_when_parent_dies
 
 SEEDS_PER_PROCESS = 50
 
@@ -51,7 +51,7 @@ def _run_chunk(
 
 
 def _begin(prepare: Callable[..., None], argument: Any) -> None:
-    end_with_parent()  # else the workers go on with their seeds after this process is killed
+    exit_when_parent_dies()  # else the workers go on with their seeds after this process is killed
     prepare(argument)
 
 

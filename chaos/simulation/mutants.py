@@ -39,8 +39,8 @@ from cluster.storage import backup, layout
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
-from swoosh.machine import Layer, Machine
-from swoosh.outcome import Code, not_admitted
+from swoosh.machine import Machine, StateOverlay
+from swoosh.outcome import Code, build_not_admitted
 
 VARIABLE = "SWOOSH_PLANTED"
 """Names the mutant that the pytest plugin `chaos.simulation.plant_mutant` plants before it runs a directed test."""
@@ -179,7 +179,7 @@ def _refuse_without_a_round() -> None:
 
 def _call_a_lost_hop_refused() -> None:
     def lose(self: Any, reason: str) -> None:
-        self.set_answers([not_admitted(Code.NO_LEADER, reason)] * self.size)
+        self.set_answers([build_not_admitted(Code.NO_LEADER, reason)] * self.size)
 
     ForwardedCall.fail = lose  # type: ignore[method-assign]
 
@@ -188,7 +188,7 @@ def _call_a_lost_hop_refused() -> None:
 
 
 def _forget_keys() -> None:
-    Layer.ledger = lambda self, project_id, idem_key: None  # type: ignore[method-assign]
+    StateOverlay.ledger = lambda self, project_id, idem_key: None  # type: ignore[method-assign]
 
 
 def _float_in_a_hash() -> None:
@@ -231,11 +231,13 @@ def _two_epochs_at_once() -> None:
 
         return regions_after
 
-    wrap(reducer, "_regions_after", make)
+    wrap(reducer, "_compute_changed_regions", make)
 
 
 def _accept_on_a_changed_part() -> None:
-    parts.seen = lambda chart, transition, project, inputs, head: parts.concerned(chart, transition, project, inputs)
+    parts.match_part_hash = lambda chart, transition, project, inputs, head: parts.find_affected_part(
+        chart, transition, project, inputs
+    )
 
 
 # --- clocks and disks -------------------------------------------------------------------------------------------------
@@ -346,14 +348,14 @@ def _close_a_port_at_once() -> None:
 
 
 def _let_few_connections_wait() -> None:
-    opening.WAITING_MAX = 100
+    opening.LISTEN_BACKLOG = 100
 
 
 def _overlook_changes_at_the_start() -> None:
     def make(init: Callable[..., None]) -> Callable[..., None]:
         def trusting(self: Any, *arguments: Any, **named: Any) -> None:
             init(self, *arguments, **named)
-            self._seen = self._stamps()
+            self._seen = self._stat_files()
 
         return trusting
 
@@ -361,7 +363,7 @@ def _overlook_changes_at_the_start() -> None:
 
 
 def _expect_only_utf_8() -> None:
-    wrap(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
+    wrap(backup, "DECODE_OR_DEPTH_ERRORS", lambda _: (msgspec.DecodeError,))
 
 
 def _let_no_council_rest() -> None:

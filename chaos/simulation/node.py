@@ -15,11 +15,11 @@ from chaos.simulation.node_config import node_config
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import CURRENT, Observer, Process
 from chaos.workload.solo import the_chart
-from cluster.config import Config, Misconfigured
-from cluster.config.file import Http
-from cluster.http.app import public_app
-from cluster.http.peer_app import peer_app
-from cluster.http.request import Limits
+from cluster.config import Misconfigured, NodeConfig
+from cluster.config.file import HttpSection
+from cluster.http.app import build_public_app
+from cluster.http.peer_app import build_peer_app
+from cluster.http.request import ListenerLimits
 from cluster.integrity import verify
 from cluster.node.node import Node
 from cluster.node.parts import NodeDependencies, NodeIntervals
@@ -37,8 +37,8 @@ from cluster.storage.purge import MemoryPurger
 from cluster.storage.store import ORIGIN, Store
 from cluster.telemetry.metrics import Metrics
 from swoosh import genesis as genesis_document
-from swoosh.errors import Corrupt
-from swoosh.snapshot import Manifest
+from swoosh.errors import CorruptDataError
+from swoosh.snapshot import SnapshotManifest
 
 SCRUB_SECONDS = 10.0
 """Time in a run is short, so nodes scrub their stores often."""
@@ -106,7 +106,7 @@ class NodeHost(Host["NodeProcess"]):
         context = self.context
         self.flipped, self.forgot = None, False
         documents = {"genesis": genesis_document.encode(context.genesis)}
-        Store.create(self.kv, genesis_document.initial_rows(context.genesis, context.chart), ORIGIN, documents)
+        Store.create(self.kv, genesis_document.build_initial_rows(context.genesis, context.chart), ORIGIN, documents)
         Journal.create(
             self.kv,
             self.witness,
@@ -116,14 +116,14 @@ class NodeHost(Host["NodeProcess"]):
             rejoining=rejoining or self.name not in context.genesis.nodes,
         )
 
-    def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
+    def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
         report = verify.verify_checkpoint(store, self.context.chart, manifest)
         return str(report.findings) if report.findings else None
 
     def make_process(self) -> NodeProcess:
         return NodeProcess(self)
 
-    def config(self) -> Config:
+    def config(self) -> NodeConfig:
         """The configuration of the node."""
         context, systems = self.context, self.systems
         return node_config(
@@ -131,7 +131,7 @@ class NodeHost(Host["NodeProcess"]):
             context.cluster_id,
             keys={
                 "scrub_seconds": SCRUB_SECONDS * context.plan.rarer,
-                "http": Http(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
+                "http": HttpSection(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
             },
             timing=Timing(heartbeat=context.plan.heartbeat),
             keep=LogLimits(entries=context.plan.keep_entries),
@@ -195,8 +195,8 @@ class NodeProcess(Process):
         self._context.servers[self.name] = self
         try:
             await self._serve()
-        except Corrupt as error:
-            exits.fatal(ExitCode.DAMAGED, str(error))
+        except CorruptDataError as error:
+            exits.exit_fatally(ExitCode.DAMAGED, str(error))
 
     async def _serve(self) -> None:
         """As `swoosh serve` runs a node, on simulated parts."""
@@ -229,8 +229,8 @@ class NodeProcess(Process):
         )
         self.node = Node(host.config(), context.genesis, host.build, parts, pace=pace)
         self.raft = self.node.raft
-        _, self._public = await http.serve(public_app(self.node, Metrics(host.build), Limits()))
-        _, self._peer = await http.serve(peer_app(self.node))
+        _, self._public = await http.serve(build_public_app(self.node, Metrics(host.build), ListenerLimits()))
+        _, self._peer = await http.serve(build_peer_app(self.node))
         host.observer.on_start(self)
         self.listening = True
         await self.node.start()

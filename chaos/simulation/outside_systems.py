@@ -29,10 +29,10 @@ from cluster.providers.kaching import KachingSettings
 from cluster.providers.system import SystemSettings
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
-from cluster.standins.kaching import Authority, application
+from cluster.standins.kaching import SimulatedLicenseAuthority, build_authority_app
 from cluster.storage.archive import ArchiveFile, MemoryFolder
-from cluster.worker.receive import receiver_app
-from cluster.worker.receiver import Receiver, Request
+from cluster.worker.receive import build_receiver_app
+from cluster.worker.receiver import AssetEffectRequest, EffectReceiver
 from swoosh.hashing import digest_bytes
 from swoosh.machine import Machine
 from swoosh.state import Asset, ProjectRegions
@@ -115,8 +115,8 @@ class OutsideSystems:
 
     def __init__(self, loop: VirtualLoop, clock: Clock) -> None:
         self._loop, self._clock = loop, clock
-        key = NodeKey.of(Ed25519PrivateKey.from_private_bytes(digest_bytes(b"the license authority")))
-        self.authority = Authority(key, LICENSE, SECRET, clock)
+        key = NodeKey.from_private_key(Ed25519PrivateKey.from_private_bytes(digest_bytes(b"the license authority")))
+        self.authority = SimulatedLicenseAuthority(key, LICENSE, SECRET, clock)
         self.license_as_usual()
         self.ledger, self.assets, self.library = Ledger(), Assets(), Library()
         self.archive = SlowFolder()
@@ -126,8 +126,8 @@ class OutsideSystems:
     async def open(self) -> None:
         """Start every system."""
         apps = {
-            "kaching": application(self.authority, self._clock),
-            "environment": receiver_app(Receiver(self.ledger, self.assets, UNITS)),
+            "kaching": build_authority_app(self.authority, self._clock),
+            "environment": build_receiver_app(EffectReceiver(self.ledger, self.assets, UNITS)),
             "bubble": self.library.application(),
         }
         self._ends = {system: (await serve(app))[1] for system, app in apps.items()}
@@ -170,7 +170,7 @@ class OutsideSystems:
 
     def license_as_usual(self) -> None:
         """The authority gives short licenses to whoever asks."""
-        self.authority.change({"status": "active", "retry_after_s": 0, "life_ms": TOKEN_LIFE_MS})
+        self.authority.update_behaviour({"status": "active", "retry_after_s": 0, "life_ms": TOKEN_LIFE_MS})
 
     # --- requests -----------------------------------------------------------------------------------------------------
 
@@ -199,7 +199,7 @@ class OutsideSystems:
             yield f"{place} is confirmed, but does not exist"
         for place in sorted(self.assets.standing & reverted):
             yield f"{place} is reverted, but exists"
-        asked = [msgspec.json.decode(line, type=Request) for line in self.ledger]
+        asked = [msgspec.json.decode(line, type=AssetEffectRequest) for line in self.ledger]
         for (effect, action), times in Counter((each.effect, each.action) for each in asked).items():
             if times > 1:
                 yield f"effect {effect} was taken {times} times ({action})"

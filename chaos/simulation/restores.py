@@ -18,12 +18,12 @@ from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import snapshot
 from swoosh.client import Key
-from swoosh.errors import Corrupt
-from swoosh.genesis import Genesis, Registered
+from swoosh.errors import CorruptDataError
+from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.hashing import digest_bytes
 from swoosh.machine import Applied
 from swoosh.principal import NODE_ROLES
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 NODES = ("r0", "r1", "r2")
 
@@ -39,13 +39,13 @@ def faults(
     held = MemoryKeyValue()
     held.load((host.shelf.get_copy(manifest.last_applied_index) if manifest else _left(host)).dump())
     try:
-        with exits.raised():
+        with exits.raise_instead_of_exiting():
             upto = _become_new(context, held, manifest)
             if manifest is None:  # what the node had stored may have been acknowledged, though it had not heard so
                 log = host.kv.durable.values[Family.LOG]
                 while upto + 1 in entries and log.get(layout.encode_number(upto + 1)) == entries[upto + 1]:
                     upto += 1
-    except (Corrupt, exits.Stopped) as refusal:
+    except (CorruptDataError, exits.FatalExit) as refusal:
         if not host.damaged:
             yield f"it is refused: {refusal}"
         return
@@ -64,11 +64,13 @@ def _left(host: NodeHost) -> MemoryKeyValue:
     return left
 
 
-def _become_new(context: Context, held: KeyValue, manifest: Manifest | None) -> int:
+def _become_new(context: Context, held: KeyValue, manifest: SnapshotManifest | None) -> int:
     """Restore as `swoosh init` does. Returns up to which entry the state is complete, as an operator is told."""
     if manifest is None:
         upto, _ = restore.apply_remaining_entries(held, context.chart)
-        manifest = snapshot.describe(stored.open_for_check(held, context.chart).create_machine(), Store(held).last_hlc)
+        manifest = snapshot.build_manifest(
+            stored.open_for_check(held, context.chart).create_machine(), Store(held).last_hlc
+        )
     else:
         upto = manifest.last_applied_index
     origin = restore.verify_origin(held, context.chart, manifest)
@@ -77,7 +79,7 @@ def _become_new(context: Context, held: KeyValue, manifest: Manifest | None) -> 
         nonce="ab" * genesis_document.NONCE_BYTES,
         nodes=NODES,
         identities=tuple(
-            Registered(name[:2], key, NODE_ROLES if name in NODES else ("admin",)) for name, key in keys.items()
+            GenesisIdentity(name[:2], key, NODE_ROLES if name in NODES else ("admin",)) for name, key in keys.items()
         ),
         settings={},
         chart_hash=manifest.chart_hash,

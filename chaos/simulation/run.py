@@ -39,7 +39,7 @@ from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.process import ProcessEnded, owned_task, restart_current, stop_current
 from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
 from chaos.simulation.virtual_time import VirtualLoop
-from cluster.chaos.checker.history import tally
+from cluster.chaos.checker.history import count_outcomes
 from cluster.raft import pysyncobj_internals
 from cluster.runtime import exits
 
@@ -97,8 +97,8 @@ class Simulation:
         asyncio.set_event_loop(loop)
         loop.set_task_factory(owned_task)
         loop.set_exception_handler(self._on_exception)
-        exits.set_stop(stop_current)
-        exits.set_restart(restart_current)
+        exits.set_stop_handler(stop_current)
+        exits.set_restart_handler(restart_current)
         self._log = Log(loop)
         self._log.capture()
         self._context = context = make_context(plan, loop, self._log)
@@ -233,7 +233,7 @@ class Simulation:
     def result(self, violation: Violation | None, took: float) -> Result:
         """The result of a run that ended."""
         plan, faults = self._context.plan, self._faults.counts + Counter(install=self._checks.installs)
-        told = tally(self._clients.history) + self._checks.retention.counts
+        told = count_outcomes(self._clients.history) + self._checks.retention.counts
         told += Counter({REFUSED_AS_OLD: self._clients.old_requests.refused_as_old})
         return Result(
             seed=plan.seed,
@@ -259,9 +259,9 @@ class Simulation:
         for host in self._hosts.values():
             host.kill()
         self._loop.run_until_complete(asyncio.sleep(0.0))
-        exits.disarm()
-        exits.set_stop(None)
-        exits.set_restart(None)
+        exits.disarm_failpoints()
+        exits.set_stop_handler(None)
+        exits.set_restart_handler(None)
         self._log.release()
         asyncio.set_event_loop(None)
         self._loop.close()

@@ -10,8 +10,8 @@ from chaos.live import usage
 from chaos.live.usage import Use
 from chaos.soak.progress import Said
 from chaos.soak.visitors import Served
-from cluster.chaos.report import WIDTH, axis, x_of
-from cluster.chaos.result import Result, percentiles
+from cluster.chaos.report import WIDTH, render_time_axis, time_to_x
+from cluster.chaos.result import ChaosResult, compute_percentiles
 
 HEIGHT, TOP, BOTTOM = 110, 12, 85
 POINTS = 200
@@ -25,7 +25,7 @@ Curves = Mapping[str, Sequence[tuple[float, float]]]
 """By name: moments, in order, and the value at each."""
 
 
-def over_time(result: Result, seen: Sequence[Use]) -> str:
+def over_time(result: ChaosResult, seen: Sequence[Use]) -> str:
     """How long steps took, and one picture for each use with a curve for each node."""
     pictures = {"waiting for a step, ms": waiting(result), "processor time, ms a step": _costs(result, seen)}
     for name, title in DRAWN.items():
@@ -35,19 +35,19 @@ def over_time(result: Result, seen: Sequence[Use]) -> str:
     return "".join(_drawn(result, title, curves) for title, curves in pictures.items())
 
 
-def waiting(result: Result) -> Curves:
+def waiting(result: ChaosResult) -> Curves:
     """Milliseconds until half, and until 99 % of the steps were accepted."""
     width = (result.ended - result.started) / POINTS
     parts = defaultdict(list)
     for step in result.steps:
         parts[step.start // width * width].append((step.end - step.start) * 1_000)
-    marks = {at: percentiles(parts[at]) for at in sorted(parts)}
+    marks = {at: compute_percentiles(parts[at]) for at in sorted(parts)}
     return {f"{share} %": [(at, each[share]) for at, each in marks.items()] for share in (50, 99)}
 
 
-def _costs(result: Result, seen: Sequence[Use]) -> Curves:
+def _costs(result: ChaosResult, seen: Sequence[Use]) -> Curves:
     curves: dict[str, list[tuple[float, float]]] = {node: [] for node in result.nodes}
-    steps, speed = result.acknowledged_at, usage.mean_speed(seen)
+    steps, speed = result.acknowledgement_times, usage.mean_speed(seen)
     for process in usage.processes(seen):
         for end in range(LOOKS, len(process), LOOKS):
             part = process[end - LOOKS : end + 1]
@@ -61,7 +61,7 @@ def visits(served: Served) -> str:
     return f"<h2>How often others were served</h2><table>{''.join(rows)}</table>"
 
 
-def log(result: Result, lines: Sequence[Said]) -> str:
+def log(result: ChaosResult, lines: Sequence[Said]) -> str:
     """Everything that was said, with its second of the run."""
     rows = (
         f"<tr><td class=n>{said.at - result.started:.0f} s<td>{'<b>wrong</b>' if said.wrong else ''}"
@@ -71,12 +71,14 @@ def log(result: Result, lines: Sequence[Said]) -> str:
     return f"<h2>Log</h2><table>{''.join(rows)}</table>"
 
 
-def _drawn(result: Result, title: str, curves: Curves) -> str:
+def _drawn(result: ChaosResult, title: str, curves: Curves) -> str:
     most = max((value for curve in curves.values() for _, value in curve), default=0) or 1
     names, shapes = "", f'<text x="0" y="{TOP}">{most:,.1f}</text><text x="0" y="{BOTTOM}">0</text>'
     for (name, curve), colour in zip(curves.items(), COLOURS, strict=False):
-        points = " ".join(f"{x_of(result, at)},{BOTTOM - (BOTTOM - TOP) * value / most:.1f}" for at, value in curve)
+        points = " ".join(
+            f"{time_to_x(result, at)},{BOTTOM - (BOTTOM - TOP) * value / most:.1f}" for at, value in curve
+        )
         shapes += f'<polyline points="{points}" fill="none" stroke="{colour}"/>'
         names += f' &ensp;<span style="color:{colour}">{name}</span>'
-    shapes += "".join(axis(result, HEIGHT))
+    shapes += "".join(render_time_axis(result, HEIGHT))
     return f'<p><b>{title}</b>{names}</p><svg viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}">{shapes}</svg>'

@@ -18,9 +18,9 @@ import msgspec
 
 from chaos.live.nemesis import Nemesis
 from chaos.soak import promises
-from cluster.chaos.checker.recording import Journal
-from cluster.chaos.faults import Teller
-from cluster.chaos.result import accepted
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.faults import ProgressPrinter
+from cluster.chaos.result import list_accepted_attempts
 
 LOG = "log.jsonl"
 LOOK_SECONDS = 5.0
@@ -46,15 +46,15 @@ def read(log: Path) -> list[Said]:
 class _Heard(logging.Handler):
     """What libraries log."""
 
-    def __init__(self, teller: Teller) -> None:
+    def __init__(self, teller: ProgressPrinter) -> None:
         super().__init__()
         self._teller = teller
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._teller.tell(self.format(record))
+        self._teller.print_progress(self.format(record))
 
 
-class Progress(Teller):
+class Progress(ProgressPrinter):
     """The line and the log."""
 
     def __init__(self, hours: float, log: Path, to: TextIO | None = None) -> None:
@@ -63,7 +63,7 @@ class Progress(Teller):
         self._began, self._shown = time.monotonic(), float("-inf")
         self._passed, self._now = "", "starting"
 
-    def tell(self, text: str) -> None:
+    def print_progress(self, text: str) -> None:
         """Only into the log."""
         self._note(text)
 
@@ -80,7 +80,7 @@ class Progress(Teller):
         if self._again:
             self._show()
 
-    async def follow(self, nemesis: Nemesis, journal: Journal) -> None:
+    async def follow(self, nemesis: Nemesis, journal: HistoryJournal) -> None:
         """Keep the line up to date until cancelled."""
         judged, heard = 0, _Heard(self)
         logging.getLogger().addHandler(heard)
@@ -97,12 +97,12 @@ class Progress(Teller):
             logging.getLogger().removeHandler(heard)
             self._write("")
 
-    def _judge(self, nemesis: Nemesis, journal: Journal, judged: int) -> int:
+    def _judge(self, nemesis: Nemesis, journal: HistoryJournal, judged: int) -> int:
         """Warn if callers waited for too long after a fault. Returns how many faults were looked at so far."""
         due = time.monotonic() - promises.AGAIN_SECONDS
         for fault in takewhile(lambda fault: 0 < fault.end < due, nemesis.faults[judged:]):
             later = list(takewhile(lambda event, end=fault.end: event.end > end, reversed(journal.events)))  # type: ignore[misc]
-            for line in promises.late(accepted(later), [fault]):
+            for line in promises.late(list_accepted_attempts(later), [fault]):
                 self.warn(line)
             judged += 1
         return judged

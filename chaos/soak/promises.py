@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from cluster.chaos.checker.history import Attempt
-from cluster.chaos.faults import Fault
-from cluster.chaos.result import next_acknowledged
+from cluster.chaos.faults import InjectedFault
+from cluster.chaos.result import measure_acknowledgement_gap
 
 AVAILABLE = 0.999
 """The share of seconds without a fault in which at least one step is accepted."""
@@ -22,7 +22,7 @@ AFTER_SECONDS = 5.0
 """So long after a fault, nodes may still be busy with it."""
 
 
-def broken(steps: Sequence[Attempt], faults: Sequence[Fault], start: float, end: float) -> Iterator[str]:
+def broken(steps: Sequence[Attempt], faults: Sequence[InjectedFault], start: float, end: float) -> Iterator[str]:
     """Every promise that was not kept for the accepted ``steps``."""
     yield from late(steps, faults)
     calm = {second for second in range(int(start) + 1, int(end)) if not _is_disturbed(second, faults)}
@@ -35,14 +35,14 @@ def broken(steps: Sequence[Attempt], faults: Sequence[Fault], start: float, end:
             yield f"{share:.1%} of the steps without a fault took up to {took * 1000:.0f} ms, not {seconds * 1000:.0f}"
 
 
-def late(steps: Sequence[Attempt], faults: Sequence[Fault]) -> Iterator[str]:
+def late(steps: Sequence[Attempt], faults: Sequence[InjectedFault]) -> Iterator[str]:
     """The faults after which callers waited for too long. One that never ended has ended the run."""
     for fault in (fault for fault in faults if fault.end):
-        gap = next_acknowledged(steps, fault.end)
+        gap = measure_acknowledgement_gap(steps, fault.end)
         if gap is None or gap > AGAIN_SECONDS:
             waited = "never" if gap is None else f"after {gap:.1f} s"
             yield f"after {fault.do} of {', '.join(fault.nodes)}, the next step was accepted {waited}"
 
 
-def _is_disturbed(second: int, faults: Sequence[Fault]) -> bool:
+def _is_disturbed(second: int, faults: Sequence[InjectedFault]) -> bool:
     return any(fault.start - 1 <= second <= (fault.end or second) + AFTER_SECONDS for fault in faults)

@@ -22,12 +22,12 @@ from chaos.live.tools import unpacked
 from chaos.soak import own_pauses, picture, promises, visitors
 from chaos.soak.acts import BESIDE, DEFAULT_RELEASE, OPERATORS, RELEASE_FOLDER, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
-from cluster.chaos.checker.recording import Journal
-from cluster.chaos.plan import Do, Minimum, Plan, Step, To
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import Ending, Result, elections_in, too_seldom
-from cluster.runtime.children import PACKAGES
-from cluster.runtime.together import until_one_ends
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, MinimumTraffic, Plan
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import ChaosResult, RunVerdict, find_ineffective_faults, list_election_times
+from cluster.runtime.children import PACKAGE_ROOT
+from cluster.runtime.together import run_until_first_ends
 
 NAME = "soak"
 ROUND_MINUTES = 40
@@ -47,31 +47,32 @@ WHY = "Whatever breaks, one after the other or together: no accepted step is los
 
 async def conduct(
     hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False, release: str = DEFAULT_RELEASE
-) -> Ending:
+) -> RunVerdict:
     """Run the soak and judge it. A ``calm`` run has no faults. ``release`` is the commit that nodes are downgraded to.
 
     Raises:
-        Unfit: the repository does not have ``release``. Without the default one, the run only skips the downgrade.
+        UnsupportedOnMachine: the repository does not have ``release``. Without the default one, the run only skips the
+            downgrade.
     """
     found = () if calm else planned_steps(hours, random.Random(seed))
-    disk_mb, minimum = DISK_MB_AN_HOUR * ceil(hours), Minimum(effects=1 if calm else rounds(hours))
+    disk_mb, minimum = DISK_MB_AN_HOUR * ceil(hours), MinimumTraffic(effects=1 if calm else rounds(hours))
     plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb, minimum=minimum)
-    progress, released = Progress(hours, directory / LOG), PACKAGES
+    progress, released = Progress(hours, directory / LOG), PACKAGE_ROOT
     try:
         released = await asyncio.to_thread(unpacked, release, directory / RELEASE_FOLDER)
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         if release != DEFAULT_RELEASE:
-            raise Unfit(f"{reason}; fetch it, or name another release") from None
+            raise UnsupportedOnMachine(f"{reason}; fetch it, or name another release") from None
 
-    async def drive(nemesis: Nemesis, journal: Journal) -> None:
+    async def drive(nemesis: Nemesis, journal: HistoryJournal) -> None:
         nemesis.teller, nemesis.cluster.patience = progress, PATIENCE_SECONDS
-        await until_one_ends(progress.follow(nemesis, journal), go_on(nemesis, journal))
+        await run_until_first_ends(progress.follow(nemesis, journal), go_on(nemesis, journal))
 
-    async def go_on(nemesis: Nemesis, journal: Journal) -> None:
+    async def go_on(nemesis: Nemesis, journal: HistoryJournal) -> None:
         await _open_to_visitors(nemesis)
         progress.begin(CALM)
         host = Host()
-        await until_one_ends(
+        await run_until_first_ends(
             asyncio.sleep(hours * 3600) if calm else _deal(nemesis, plan, random.Random(seed), hours, progress),
             visitors.visit(nemesis.cluster, journal, directory),
             usage.sample(nemesis.cluster, directory, host),
@@ -88,13 +89,13 @@ async def conduct(
     )
 
 
-def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
+def tell(result: ChaosResult, directory: Path, *, again: bool = False) -> RunVerdict:
     """Add the checks that only a soak has, and print the result. ``again`` is for a run that was kept."""
-    uses, served, elections = usage.read(directory), visitors.read(directory), elections_in(result.samples)
-    accepted_at = result.acknowledged_at
+    uses, served, elections = usage.read(directory), visitors.read(directory), list_election_times(result.samples)
+    accepted_at = result.acknowledgement_times
     result.wrong += promises.broken(result.steps, result.faults, result.started, result.ended)
     result.wrong += usage.growth(uses, accepted_at, elections)
-    missing = result.plan.faults - {fault.do for fault in result.faults}
+    missing = result.plan.fault_kinds - {fault.do for fault in result.faults}
     result.thin += [f"{each} never happened" for each in sorted(missing)]
     result.thin += visitors.unserved(served, result.started, result.ended)
     if not result.plan.steps:  # faults end processes early, and the table would mix them up
@@ -111,7 +112,7 @@ def rounds(hours: float) -> int:
     return max(1, int(hours * 60 // ROUND_MINUTES))
 
 
-def planned_steps(hours: float, chance: random.Random) -> tuple[Step, ...]:
+def planned_steps(hours: float, chance: random.Random) -> tuple[FaultStep, ...]:
     """The faults that a run may use: all, or those of as many random kinds as fit into a very short run."""
     every = steps()
     kinds = sorted({step.do for step in every})
@@ -120,7 +121,7 @@ def planned_steps(hours: float, chance: random.Random) -> tuple[Step, ...]:
     return tuple(step for step in every if step.do in chosen)
 
 
-def _steps_of_round(planned: Sequence[Step], hours: float, chance: random.Random) -> Sequence[Step]:
+def _steps_of_round(planned: Sequence[FaultStep], hours: float, chance: random.Random) -> Sequence[FaultStep]:
     """All planned faults, or a random one of each kind if the run is shorter than a round."""
     if hours * 60 >= ROUND_MINUTES:
         return planned
@@ -130,26 +131,28 @@ def _steps_of_round(planned: Sequence[Step], hours: float, chance: random.Random
 async def _open_to_visitors(nemesis: Nemesis) -> None:
     """Restart the nodes in turn, with the settings that visitors need."""
     cluster = nemesis.cluster
-    cluster.configure(visitors.CONFIGURATION)
+    cluster.append_config_section(visitors.CONFIGURATION)
     for variables in cluster.environment.values():
         variables.update(visitors.ENVIRONMENT)
     await asyncio.sleep(CALM_SECONDS)
-    await carry_out(nemesis, Step(do=Do.STOP, to=To.IN_TURN, times=len(cluster.nodes), hold=0.0), None)
+    await carry_out(
+        nemesis, FaultStep(do=FaultKind.STOP, to=FaultTarget.IN_TURN, times=len(cluster.nodes), hold=0.0), None
+    )
 
 
 async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: float, progress: Progress) -> None:
     """Spread faults and operators' work evenly over the time, in whole rounds."""
     began, total = time.monotonic(), rounds(hours)
     for number in range(total):
-        cards: list[Step | str] = [*_steps_of_round(plan.steps, hours, chance), *OPERATORS]
+        cards: list[FaultStep | str] = [*_steps_of_round(plan.steps, hours, chance), *OPERATORS]
         chance.shuffle(cards)
         for place, card in enumerate(cards):
             if isinstance(card, str):
                 progress.begin(f"operators {card}")
                 try:
                     await OPERATORS[card](nemesis)
-                except Unfit as reason:
-                    nemesis.skip(card, reason)
+                except UnsupportedOnMachine as reason:
+                    nemesis.record_skipped(card, reason)
             else:
                 other = beside(card, chance) if chance.random() < PAIR_SHARE else None
                 progress.begin(" during ".join(f"{step.do} ({step.to})" for step in (card, other) if step))
@@ -163,7 +166,7 @@ async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: floa
 async def _make_up(nemesis: Nemesis, plan: Plan, progress: Progress) -> None:
     """Repeat the faults that had too few effects."""
     for step in plan.steps * FURTHER_TRIES * plan.minimum.effects:
-        if step.do in too_seldom(nemesis.faults, plan.minimum):
+        if step.do in find_ineffective_faults(nemesis.faults, plan.minimum):
             progress.begin(f"{step.do} ({step.to}) once more")
             await carry_out(nemesis, step, None)
             await asyncio.sleep(REST_SECONDS_MIN)

@@ -21,9 +21,9 @@ import msgspec
 
 from chaos.live import legacy
 from cluster.chaos.checker.history import Attempt
-from cluster.chaos.checker.recording import Journal
+from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.traffic import SHARED, told
+from cluster.chaos.traffic import SHARED_PROJECT_NAME, extract_history_fields
 from swoosh.client import Accepted, Client, ClientError, Outcome
 from swoosh.client.tasks import Board, FinishedCheck
 from swoosh.proposal import inputs_hash
@@ -66,7 +66,7 @@ Served = dict[Visitor, list[float]]
 """When each kind got what it came for, in monotonic seconds."""
 
 
-async def visit(cluster: LiveCluster, journal: Journal, directory: Path) -> None:
+async def visit(cluster: LiveCluster, journal: HistoryJournal, directory: Path) -> None:
     """Use the cluster until cancelled, and then write down who was served when."""
     served = _nobody_yet()
     try:
@@ -110,26 +110,26 @@ async def _again(visit: Callable[[], Awaitable[None]]) -> None:
 class RecordedBoard(Board):
     """The board of a soak. Its steps go into the history, as if sent to this node."""
 
-    def __init__(self, client: Client, journal: Journal, node: str) -> None:
+    def __init__(self, client: Client, journal: HistoryJournal, node: str) -> None:
         super().__init__(client, BOARD)
         self._journal, self._node = journal, node
 
     async def create(self) -> None:
         """Make its project, and repeat that until it is accepted."""
-        while not isinstance(await self._step("PROJECT_CREATED", BOARD, brief="soak"), Accepted):
+        while not isinstance(await self._propose_step("PROJECT_CREATED", BOARD, brief="soak"), Accepted):
             await asyncio.sleep(VISIT_SECONDS)
 
-    async def _step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
+    async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         start = time.monotonic()
-        outcome = await super()._step(transition, idem_key, **inputs)
+        outcome = await super()._propose_step(transition, idem_key, **inputs)
         asked = (BOARD, outcome.idem_key, transition, inputs_hash(inputs), self._node, start)
-        self._journal.add(Attempt(*asked, time.monotonic(), **told(outcome)))
+        self._journal.add(Attempt(*asked, time.monotonic(), **extract_history_fields(outcome)))
         return outcome
 
 
-async def _plan(cluster: LiveCluster, journal: Journal) -> None:
+async def _plan(cluster: LiveCluster, journal: HistoryJournal) -> None:
     """Make the board, and keep its agents busy."""
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         board = RecordedBoard(client, journal, next(iter(cluster.nodes)))
         await board.create()
         await _again(partial(_supply, board))
@@ -138,7 +138,7 @@ async def _plan(cluster: LiveCluster, journal: Journal) -> None:
 async def _supply(board: Board) -> None:
     """Record a check of the accepted work, report it as merged, and open one more task."""
     seen, queue = await board.read_with_queue()
-    if batch := {task: seen.tasks[task].commit for task in seen.in_state("ACCEPTED")}:
+    if batch := {task: seen.tasks[task].commit for task in seen.list_in_states("ACCEPTED")}:
         tip = max(batch.values())
         await board.start_check("batch", list(batch), seconds=ANSWER_SECONDS)
         await board.finish_check(FinishedCheck("batch", tip, "passed", "", "", batch))
@@ -147,17 +147,17 @@ async def _supply(board: Board) -> None:
             await board.merged(task, commit, tip)
     if len(seen.tasks) < TASKS:
         await board.add([{"id": f"task-{len(seen.tasks)}", "title": "Write a page"}])
-    elif finished := seen.in_state("MERGED", "STUCK"):
+    elif finished := seen.list_in_states("MERGED", "STUCK"):
         await board.reopen(finished[0], "once more")
 
 
-async def _work(cluster: LiveCluster, journal: Journal, name: str, served: list[float]) -> None:
+async def _work(cluster: LiveCluster, journal: HistoryJournal, name: str, served: list[float]) -> None:
     """Claim a task, do it, and judge the work of others."""
-    async with cluster.client(name) as client:
+    async with cluster.open_client(name) as client:
         board = RecordedBoard(client, journal, next(iter(cluster.nodes)))
         while True:
             seen = await board.read()
-            for task in seen.in_state("DONE"):
+            for task in seen.list_in_states("DONE"):
                 await board.judge(task, seen.tasks[task].commit, "approve")
             for task in seen.ready[:1]:
                 if isinstance(await board.claim(task, agent=name, seconds=30), Accepted):
@@ -172,15 +172,15 @@ async def _look(cluster: LiveCluster, node: str, served: list[float]) -> None:
     """Read what an open page reads."""
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(ANSWER_SECONDS)) as session:
         for path in itertools.cycle(PAGES):
-            async with session.get(cluster.nodes[node] + path.format(project=SHARED)) as answer:
+            async with session.get(cluster.nodes[node] + path.format(project=SHARED_PROJECT_NAME)) as answer:
                 await _receive(answer, served)
             await asyncio.sleep(VISIT_SECONDS)
 
 
 async def _watch(cluster: LiveCluster, node: str, served: list[float]) -> None:
     """Follow a project through one node."""
-    async with cluster.client(via=[node]) as client:
-        async for _ in client.watch(SHARED):
+    async with cluster.open_client(via=[node]) as client:
+        async for _ in client.watch(SHARED_PROJECT_NAME):
             served.append(time.monotonic())
 
 

@@ -22,9 +22,9 @@ from chaos.whoosh_traffic.checks import Document, Violation
 from chaos.whoosh_traffic.council_callers import CYCLES, Agents, Owner
 from chaos.whoosh_traffic.site import Site, Stalled, running_site, until_reached
 from chaos.whoosh_traffic.tide import PARTS, Part, Tide, logged_ms, steps_outside_windows
-from cluster.chaos.programs import LOOPBACK, SWOOSH, Program, free_port, ordered
-from cluster.chaos.result import Ending
-from cluster.http.connections import listening
+from cluster.chaos.programs import LOOPBACK, SWOOSH_COMMAND, BackgroundProgram, find_free_port, run_swoosh_checked
+from cluster.chaos.result import RunVerdict
+from cluster.http.connections import serve_app_on_port
 
 STALLED_PERIODS, STALLED_SECONDS = 3, 120.0
 """The run has stalled if no result is answered and no plan is submitted for so many periods, plus so many seconds."""
@@ -64,9 +64,9 @@ class Result(msgspec.Struct, frozen=True):
     violations: list[str]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Whether everything held."""
-        return Ending.VIOLATED if self.violations else Ending.HELD
+        return RunVerdict.VIOLATED if self.violations else RunVerdict.HELD
 
 
 async def conduct(size: Size, seed: int, directory: Path) -> Result:
@@ -75,25 +75,31 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
     Raises:
         Unfit: haproxy is not installed.
     """
-    port, names = free_port(), [f"chorus-{number}" for number in range(size.agents)]
+    port, names = find_free_port(), [f"chorus-{number}" for number in range(size.agents)]
     discover = json.dumps([f"http://{LOOPBACK}:{port}/{name}" for name in names])
     windows, tide = ("--windows", f"tidal:{size.period_seconds}"), Tide(size.period_seconds * 1000)
     async with running_site(directory, *windows, whoosh=f"discover = {discover}") as site:
         setting = json.dumps({"name": "council_review", "value": "optional"})
-        ordered(
-            "propose", "SETTING_SET", "--project", "@cluster", "--inputs", setting, *site.cluster.addressed("admin")
+        run_swoosh_checked(
+            "propose",
+            "SETTING_SET",
+            "--project",
+            "@cluster",
+            "--inputs",
+            setting,
+            *site.cluster.build_client_options("admin"),
         )
         agents = Agents(site.api, site.agent_token, names, size.period_seconds, random.Random(seed))
         folders = [directory / "repositories" / f"atlas-{number}" for number in range(size.councils)]
         owners = [Owner(site.api, site.service_token, folder, size.tasks) for folder in folders]
-        command = (*SWOOSH, "helper", "--key", site.cluster.keys / "proposer.pem", "--endpoint", site.url)
-        with closing(Program(directory / "helper.log", *command, cwd=directory)) as helper:
+        command = (*SWOOSH_COMMAND, "helper", "--key", site.cluster.keys / "proposer.pem", "--endpoint", site.url)
+        with closing(BackgroundProgram(directory / "helper.log", *command, cwd=directory)) as helper:
             helper.start()
-            async with listening(agents.app(), LOOPBACK, port):
+            async with serve_app_on_port(agents.app(), LOOPBACK, port):
                 start = time.monotonic()
                 violations = await _work(site, size, owners, agents)
         seconds, requests, refused = round(time.monotonic() - start), site.api.requests, list(site.api.refusals)
-        await site.cluster.agreed()
+        await site.cluster.wait_for_agreement()
         listed = await site.all_tasks()
         read = [await site.read(f"/api/v1/tasks/{quote(task['id'], safe='')}") for task in listed]
         records: list[Document] = []
@@ -135,7 +141,7 @@ async def _work(site: Site, size: Size, owners: Sequence[Owner], agents: Agents)
     async def kill_leaders() -> None:
         for number in range(1, size.kills + 1):
             await until_reached(number * results // (size.kills + 2), lambda: len(agents.sent), patience)
-            leader = await site.cluster.ready()
+            leader = await site.cluster.wait_until_ready()
             if len(agents.sent) < results:
                 agents.is_sending.clear()
                 await agents.is_sending.wait()

@@ -20,7 +20,7 @@ from chaos.whoosh_traffic.callers import Agents, Forge
 from chaos.whoosh_traffic.checks import Violation
 from chaos.whoosh_traffic.issues import Issue
 from chaos.whoosh_traffic.site import Site, Stalled, running_site, until_reached
-from cluster.chaos.result import Ending
+from cluster.chaos.result import RunVerdict
 
 BURST_MAX = 100
 BACKLOG = 100
@@ -60,9 +60,9 @@ class Result(msgspec.Struct, frozen=True):
     violations: list[str]
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> RunVerdict:
         """Whether everything held."""
-        return Ending.VIOLATED if self.violations else Ending.HELD
+        return RunVerdict.VIOLATED if self.violations else RunVerdict.HELD
 
 
 async def conduct(size: Size, seed: int, directory: Path) -> Result:
@@ -78,7 +78,7 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
         traffic, start = Traffic(size, site, forge, agents), time.monotonic()
         await traffic.run(random.Random(seed))
         seconds, requests = round(time.monotonic() - start), api.requests
-        await site.cluster.agreed()
+        await site.cluster.wait_for_agreement()
         listed = await site.all_tasks()
         completed_in_log = [
             f"{project}.{record['logged_inputs']['task']}"
@@ -144,7 +144,7 @@ class Traffic:
     async def _kill_leaders(self) -> None:
         for number in range(1, self._size.kills + 1):
             await self._until_completed(number * self._between_kills)
-            leader = await self._site.cluster.ready()
+            leader = await self._site.cluster.wait_until_ready()
             print(f"  killing the leader, {leader}, after {len(self._agents.completions):,} issues", flush=True)
             await self._site.kill(leader)
 

@@ -17,7 +17,7 @@ from chaos.live.tools import require
 from chaos.whoosh_traffic.api import Api, bearer
 from chaos.whoosh_traffic.checks import Document, Failover
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.programs import Trouble
+from cluster.chaos.programs import ExpectationFailed
 
 HEALTH_CHECK_SECONDS = 1.0
 """How long HAProxy's configuration takes to notice that a node is ready."""
@@ -46,7 +46,7 @@ class Site:
         """Kill the leader at once, and start it again when the others have elected a new one."""
         start = time.monotonic()
         self.cluster.kill(leader)
-        await self.cluster.ready()
+        await self.cluster.wait_until_ready()
         self.failovers.append(Failover(start, time.monotonic() + HEALTH_CHECK_SECONDS))
         self.cluster.start(leader)
 
@@ -54,11 +54,11 @@ class Site:
         """Get a document.
 
         Raises:
-            Trouble: the request was refused.
+            ExpectationFailed: the request was refused.
         """
         response = await self.api.call("read", path, bearer(self.service_token))
         if not response.ok:
-            raise Trouble(f"GET {path} got {response.status}: {response.body}")
+            raise ExpectationFailed(f"GET {path} got {response.status}: {response.body}")
         return response.body
 
     async def all_tasks(self) -> list[Document]:
@@ -88,12 +88,12 @@ async def running_site(directory: Path, *options: str, whoosh: str = "") -> Asyn
     require("haproxy")
     service_token, agent_token, webhook_secret = (secrets.token_hex(16) for _ in range(3))
     cluster = LiveCluster.create(directory / "cluster", *options)
-    cluster.seal("tokens.age", f"forge service {service_token}\nswarm agent {agent_token}")
-    cluster.seal("gitea.age", webhook_secret)
-    cluster.configure(f"{CONFIGURATION}\n{whoosh}")
+    cluster.write_sealed_file("tokens.age", f"forge service {service_token}\nswarm agent {agent_token}")
+    cluster.write_sealed_file("gitea.age", webhook_secret)
+    cluster.append_config_section(f"{CONFIGURATION}\n{whoosh}")
     with closing(cluster), closing(Haproxy.of_nodes(directory, cluster.endpoints)) as balancer:
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         balancer.start()
         async with aiohttp.ClientSession(balancer.url, connector=aiohttp.TCPConnector(limit=0)) as session:
             yield Site(cluster, balancer.url, Api(session), service_token, agent_token, webhook_secret)

@@ -14,12 +14,12 @@ from chaos.workload import receipts
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.audit import MERGER_EMAIL
 from cluster.agents.take.taker import TakeOptions, Taker, TakeResult
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, MergeQueue, TaskState
 
 BATCH = 8
@@ -46,10 +46,14 @@ def write_night(checkout: Path, count: int) -> dict[str, BoardTask]:
 
 
 async def take(
-    checkout: Path, board: Seen, request: TakeOptions, say: Callable[[str], None], queue: MergeQueue | None = None
+    checkout: Path,
+    board: BoardSnapshot,
+    request: TakeOptions,
+    say: Callable[[str], None],
+    queue: MergeQueue | None = None,
 ) -> TakeResult:
     """What `swoosh take` does once it has read the board, with the admin's key."""
-    workspaces = Workspaces(await find_home(checkout), SystemClock(), SandboxMode.OFF)
+    workspaces = WorkspaceFactory(await find_home(checkout), SystemClock(), SandboxMode.OFF)
     signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]
     return await Taker(workspaces, board, queue or MergeQueue(), signer, key.sign_statement, request, say).take()
 
@@ -92,13 +96,15 @@ def _write(importer: _Importer, first: Files, work: Mapping[str, Files]) -> dict
         batch, last = [], tip
         for name in names[start : start + BATCH]:
             last, tree = importer.commit(
-                TARGET, "Write it\n", [last], _commands(work[name]), f"ada{AGENT_EMAIL_SUFFIX}"
+                DEFAULT_TARGET_BRANCH, "Write it\n", [last], _commands(work[name]), f"ada{AGENT_EMAIL_SUFFIX}"
             )
             batch.append((name, last, tree))
         for position, (name, commit, tree) in enumerate(batch, 1):
             receipt = receipts.receipt(name, commit, batch[-1][2], position=position, size=len(batch))
             message = receipts.message(receipt, tree, [tip, commit])
-            tip, _ = importer.commit(TARGET, message, [tip, commit], f'M 040000 {tree} ""\n', MERGER_EMAIL)
+            tip, _ = importer.commit(
+                DEFAULT_TARGET_BRANCH, message, [tip, commit], f'M 040000 {tree} ""\n', MERGER_EMAIL
+            )
             tasks[name] = BoardTask(
                 f"Add {name}", len(tasks) + 1, f"We need {name}.", state=TaskState.MERGED, commit=commit, merged=tip
             )

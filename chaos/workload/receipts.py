@@ -19,8 +19,8 @@ from cluster.agents.receipts.format import (
 )
 from swoosh import statements
 from swoosh.client import Key
-from swoosh.hashing import PREFIX
-from swoosh.principal import CANONICAL
+from swoosh.hashing import HASH_PREFIX
+from swoosh.principal import CANONICAL_PREFIX
 
 PROJECT = "atlas"
 ROLES = {"helper": "proposer:execution", "ada": "agent", "bo": "agent", "olga": "operator", "admin": "admin"}
@@ -32,16 +32,16 @@ KEYS = {name: Key.from_seed(name.encode().ljust(32)) for name in (*NAMES, "stran
 def identity(name: str, role: str, issuer: str | None = "admin") -> ReceiptIdentity:
     """The entry for a key, with a certificate from ``issuer``."""
     key = KEYS[name].principal
-    statement = statements.identity(key, name, [role], [])
+    statement = statements.build_identity_statement(key, name, [role], [])
     certificates = (ReceiptCertificate(NAMES.index(issuer), _signed(issuer, statement)),) if issuer else ()
-    return ReceiptIdentity(bytes.fromhex(key.removeprefix(CANONICAL)), name, (role,), (), certificates)
+    return ReceiptIdentity(bytes.fromhex(key.removeprefix(CANONICAL_PREFIX)), name, (role,), (), certificates)
 
 
 def approval(name: str, task: str, commit: str, reason: str = "") -> ReceiptApproval:
     """A signed approval."""
-    reason_hash = statements.text_hash(reason)
+    reason_hash = statements.hash_free_text(reason)
     signature = _signed(name, statements.verdict(PROJECT, task, commit, "approve", reason_hash))
-    return ReceiptApproval(NAMES.index(name), bytes.fromhex(reason_hash.removeprefix(PREFIX)), signature)
+    return ReceiptApproval(NAMES.index(name), bytes.fromhex(reason_hash.removeprefix(HASH_PREFIX)), signature)
 
 
 def receipt(task: str, commit: str, checked_tree: str, *, position: int = 1, size: int = 1) -> Receipt:
@@ -51,7 +51,9 @@ def receipt(task: str, commit: str, checked_tree: str, *, position: int = 1, siz
         task=task,
         identities=tuple(identity(name, role, None if name == "admin" else "admin") for name, role in ROLES.items()),
         authors=(NAMES.index("ada"),),
-        submission=ReceiptSubmission(NAMES.index("ada"), _signed("ada", statements.submission(PROJECT, task, commit))),
+        submission=ReceiptSubmission(
+            NAMES.index("ada"), _signed("ada", statements.build_submission_statement(PROJECT, task, commit))
+        ),
         approvals=(approval("bo", task, commit),),
         required=1,
         required_at_merge=1,

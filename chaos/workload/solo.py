@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from swoosh import canonical, entry, genesis, principal, proposal, quorum, signing, state, windows
 from swoosh.chart import Chart, load_chart
-from swoosh.entry import BatchItem, FactItem, Item, LogEntry, ProposalItem
+from swoosh.entry import FactItem, Item, LogEntry, ProposalItem, SignedBatchItem
 from swoosh.hashing import digest, digest_bytes
-from swoosh.hlc import HLC, merge
+from swoosh.hlc import HLC, compute_next_hlc
 from swoosh.machine import Applied, Machine, MemorySource, Position
 from swoosh.outcome import Accepted, FactAccepted, Refused
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
@@ -117,9 +117,13 @@ class Solo:
         start_ms: int = START_MS,
     ) -> None:
         self.keys = {name: key_of(name) for name in PEOPLE}
-        self.names = {principal.name_of(key.public_key().public_bytes_raw()): name for name, key in self.keys.items()}
+        self.names = {
+            principal.format_principal(key.public_key().public_bytes_raw()): name for name, key in self.keys.items()
+        }
         self.principals = {name: who for who, name in self.names.items()}
-        identities = tuple(genesis.Registered(name, self.principals[name], roles) for name, roles in PEOPLE.items())
+        identities = tuple(
+            genesis.GenesisIdentity(name, self.principals[name], roles) for name, roles in PEOPLE.items()
+        )
         self.genesis = genesis.Genesis(
             nonce="00" * genesis.NONCE_BYTES,
             nodes=tuple(f"n{number}" for number in range(1, nodes + 1)),
@@ -148,19 +152,19 @@ class Solo:
         """A project's regions; initial regions if it does not exist."""
         name = project or self.project
         held = self.machine.project(name)
-        return state.as_project((held or state.absent(name)).regions)
+        return state.as_project((held or state.build_absent_project(name)).regions)
 
     def head(self, project: str | None = None) -> str:
         """The state hash a proposal must name now."""
         name = project or self.project
-        return (self.machine.project(name) or state.absent(name)).state_hash
+        return (self.machine.project(name) or state.build_absent_project(name)).state_hash
 
     def window(self, window_class: str, project: str | None = None) -> str:
         """The window that a transition of this class must name now; empty if it is unknown."""
         active = self.regions(project).execution.active_window_id
         if window_class == "reverb":
             return active
-        current = windows.current(self.machine.registry, self.now_ms)
+        current = windows.find_current_window(self.machine.registry, self.now_ms)
         if current is not None:
             return current.id
         return (active or "w1") if self.machine.registry.setting("window_source") == "always_open" else ""
@@ -188,10 +192,10 @@ class Solo:
         evidence: Iterable[str] = (),
     ) -> dict[str, Any]:
         """An unsigned proposal. Members that are not given get correct values."""
-        found = self.chart.project.resolve(transition)
-        commanded = found is None and self.chart.cluster.resolve(transition) is not None
+        found = self.chart.project.find_transition(transition)
+        commanded = found is None and self.chart.cluster.find_transition(transition) is not None
         where = project or (CLUSTER if commanded else self.project)
-        row = self.chart.of(where).resolve(transition)
+        row = self.chart.get_statechart(where).find_transition(transition)
         who = signer or next((_SIGNERS[role] for role in (row.by if row else ()) if role in _SIGNERS), "pam")
         if window is None:
             window = self.window(row.window, where) if row is not None and row.window else ""
@@ -212,16 +216,20 @@ class Solo:
     def next_hlc(self, project: str) -> HLC:
         """A clock value that follows everything applied in the project."""
         held = self.machine.project(project)
-        return merge(self.now_ms, HLC.parse(held.regions.hlc_last.hlc)) if held else merge(self.now_ms)
+        return (
+            compute_next_hlc(self.now_ms, HLC.parse(held.regions.hlc_last.hlc))
+            if held
+            else compute_next_hlc(self.now_ms)
+        )
 
-    def ballots(self, electors: Iterable[str], motion: str = quorum.APPROVE, **claimed: Any) -> dict[str, Any]:
+    def ballots(self, electors: Iterable[str], motion: str = quorum.APPROVE_MOTION, **claimed: Any) -> dict[str, Any]:
         """Inputs with the named electors' votes on the current state of the project's council.
 
         ``claimed`` replaces ``election`` or ``member_set_hash`` both in the inputs and in what is signed.
         """
         council = self.regions().council
         claims = ((role, claim.agent, claim.principal) for role, claim in council.claims.items())
-        held = quorum.member_set_hash(claims) if motion == quorum.APPROVE else council.member_set_hash
+        held = quorum.member_set_hash(claims) if motion == quorum.APPROVE_MOTION else council.member_set_hash
         election, members = claimed.get("election", council.election), claimed.get("member_set_hash", held)
         covered = signing.vote_preimage(self.machine.cluster_id, self.project, election, members, motion)
         votes = [
@@ -239,11 +247,11 @@ class Solo:
             whole["signature"] = signing.sign(self.keys[name], covered)
         return ProposalItem(canonical.encode(whole), name is None, self._voters(whole))
 
-    def batch(self, sent: list[dict[str, Any]], signer: str) -> BatchItem:
+    def batch(self, sent: list[dict[str, Any]], signer: str) -> SignedBatchItem:
         """Documents under one signature."""
-        covered = signing.batch_preimage(sent, self.machine.cluster_id)
+        covered = signing.build_batch_preimage(sent, self.machine.cluster_id)
         members = tuple(ProposalItem(canonical.encode(each), False, self._voters(each)) for each in sent)
-        return BatchItem(self.principals[signer], signing.sign(self.keys[signer], covered), members)
+        return SignedBatchItem(self.principals[signer], signing.sign(self.keys[signer], covered), members)
 
     def fact_item(
         self,
@@ -269,7 +277,7 @@ class Solo:
         }
         if term is not None:
             sent["gathered_term"] = term
-        sent["signature"] = signing.sign(self.keys[by], signing.fact_preimage(sent, self.machine.cluster_id))
+        sent["signature"] = signing.sign(self.keys[by], signing.build_fact_preimage(sent, self.machine.cluster_id))
         return FactItem(canonical.encode(sent))
 
     # --- acting -------------------------------------------------------------------------------------------------------
@@ -309,11 +317,11 @@ class Solo:
         return other
 
     def _voters(self, sent: Mapping[str, Any]) -> tuple[str, ...]:
-        row = self.chart.of(sent["project"]).resolve(sent["transition"])
-        votes = quorum.votes_in(row.name if row else "", sent["inputs"], self.machine.cluster_id, sent["project"])
+        row = self.chart.get_statechart(sent["project"]).find_transition(sent["transition"])
+        votes = quorum.extract_votes(row.name if row else "", sent["inputs"], self.machine.cluster_id, sent["project"])
         return tuple(sorted({vote.voter for vote in votes if _verified(vote)}))
 
 
 def _verified(vote: quorum.SignedVote) -> bool:
-    key = principal.key_of(vote.voter)
+    key = principal.parse_public_key(vote.voter)
     return key is not None and signing.verify(key, vote.preimage, vote.signature)

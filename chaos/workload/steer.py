@@ -59,7 +59,7 @@ def drive(solo: Solo, until: Callable[[ProjectRegions], bool], *, seats: int = 3
 def step(solo: Solo, *, seats: int = 3) -> Accepted | Refused:
     """Make the next move: wait for its window, report its facts, propose it."""
     move = next_move(solo, seats)
-    row = solo.chart.project.resolve(move.transition)
+    row = solo.chart.project.find_transition(move.transition)
     assert row is not None, f"the chart has no {move.transition}"
     window = None
     if row.window:
@@ -167,7 +167,7 @@ def _claims(solo: Solo, r: ProjectRegions, wanted: Mapping[str, str]) -> Move:
 def _recall_council(solo: Solo) -> Move:
     """Start a new election, because the current council is not the one that the plan was locked on."""
     return Move(
-        "COUNCIL_REELECTION_CALLED", solo.ballots(ELECTORS[:2], quorum.REELECT) | {"reason": "back to the plan"}
+        "COUNCIL_REELECTION_CALLED", solo.ballots(ELECTORS[:2], quorum.REELECT_MOTION) | {"reason": "back to the plan"}
     )
 
 
@@ -310,7 +310,7 @@ def await_window(solo: Solo, window_class: str) -> None:
     board = solo.machine.registry
     source = board.setting("window_source")
     if source == "tidal":
-        wait = windows.opens_in_ms(board.setting("tidal_schedule"), window_class, solo.now_ms)
+        wait = windows.compute_ms_until_tide_opens(board.setting("tidal_schedule"), window_class, solo.now_ms)
         if not _is_open(solo, window_class):
             assert wait is not None, f"the tide never opens {window_class}"
             solo.tick(wait)

@@ -15,7 +15,7 @@ from cluster.agents.copies import refuse_copy
 from cluster.agents.home import Home
 from cluster.agents.names import is_locked
 from swoosh.client import Client, Key, Policy
-from swoosh.client.transport import HttpTransport, NotSent, Reply, Transport
+from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, Transport
 
 RUNNING_LOCK = "running.lock"
 """The file in the nodes' folder that is locked while the nodes are running."""
@@ -92,7 +92,7 @@ class OwnNodesTransport:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         url, headers = self._redirect(url, headers)
         return await self._inner.request(method, url, headers=headers, body=body, timeout=timeout)
 
@@ -107,9 +107,9 @@ class OwnNodesTransport:
         try:
             endpoints, token = self.endpoints(), self._token or self._home.membership().read_token()
         except (OSError, ValueError) as error:  # the folder was moved or deleted meanwhile
-            raise NotSent(str(error)) from None
+            raise RequestNotSent(str(error)) from None
         if not endpoints:
-            raise NotSent(f"the nodes of {self._home.top} are not running; `swoosh up` starts them")
+            raise RequestNotSent(f"the nodes of {self._home.top} are not running; `swoosh up` starts them")
         for number, endpoint in enumerate(self._client_endpoints):
             if url.startswith(f"{endpoint}/"):
                 url = endpoints[number % len(endpoints)] + url.removeprefix(endpoint)

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.agents.home import Home, list_registered_folders
-from cluster.runtime.durable import new_file
+from cluster.runtime.durable import replace_file_atomically
 from swoosh.client import ClientError
 
 _IDENTITY_FILE = "identity"
@@ -81,7 +81,7 @@ def record_identity(home: Home, *, is_new: bool = False) -> None:
     """Record the current path of the repository. With ``is_new``, a copy becomes an independent repository."""
     identity = FolderIdentity(str(home.folder) if is_new else read_identity(home).first_path, str(home.folder))
     if identity != _read_identity_file(home.folder):
-        with new_file(home.folder / _IDENTITY_FILE) as draft:
+        with replace_file_atomically(home.folder / _IDENTITY_FILE) as draft:
             draft.write_text(json.dumps(identity._asdict()))  # msgspec would refuse paths that are no UTF-8
     home.register()
 

@@ -57,7 +57,7 @@ class ForgeCredentials:
         On Linux, the user's other programs then cannot read this process's memory or initial environment either.
         """
         self.is_guarding = True
-        system.forbid_dumps()
+        system.forbid_memory_dumps()
         self.variables |= {name: os.environ.pop(name) for name in variables if name in os.environ}
 
     def add(self, token: str) -> None:

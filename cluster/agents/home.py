@@ -35,11 +35,11 @@ from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.names import is_locked, to_agent_name
 from cluster.agents.receipts.registry import propose_with_certificate, read_identities, register_identity
-from cluster.runtime.durable import new_file
-from cluster.security.secret_files import write_private
+from cluster.runtime.durable import replace_file_atomically
+from cluster.security.secret_files import write_private_file
 from swoosh import delegation, state, text
 from swoosh.client import Accepted, Client, Key, Policy, Refused, Unavailable
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Code
 
 AGENT_ROLES = ("agent", "provider:agent")
@@ -66,7 +66,7 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             OSError: the file cannot be read.
             ValueError: the file is damaged. The message says how.
         """
-        stored = msgspec.convert(text.parse_toml(text.decode(path.read_bytes())), cls)
+        stored = msgspec.convert(text.parse_toml(text.decode_text_file(path.read_bytes())), cls)
         key, token_file = (
             str(path.parent / Path(each).expanduser()) if each else "" for each in (stored.key, stored.token_file)
         )
@@ -203,7 +203,7 @@ class Home(NamedTuple):
 
     def hide_from_agents(self, path: Path) -> None:
         """Make sandboxes hide ``path``, which is a key file outside this folder or a cluster's directory with keys."""
-        link = self.folder / OUTSIDE_KEYS / digest_hex("folder", bytes(path.resolve()))[:16]
+        link = self.folder / OUTSIDE_KEYS / compute_hex_digest("folder", bytes(path.resolve()))[:16]
         link.parent.mkdir(mode=0o700, exist_ok=True)
         with suppress(FileExistsError):
             link.symlink_to(path.resolve())
@@ -255,10 +255,10 @@ class Home(NamedTuple):
         membership, key, token = self.membership(), "", ""
         if agent and agent.key_file:
             key = "key.pem"
-            write_private(workspace_home.folder / key, agent.key_file.read_bytes())
+            write_private_file(workspace_home.folder / key, agent.key_file.read_bytes())
         if membership.token_file:
             token = _TOKEN_FILE
-            write_private(workspace_home.folder / token, Path(membership.token_file).read_bytes())
+            write_private_file(workspace_home.folder / token, Path(membership.token_file).read_bytes())
         workspace_home.cluster_file.write_bytes(
             Membership(membership.endpoints, membership.project, key, token).to_toml()
         )
@@ -295,7 +295,7 @@ class Home(NamedTuple):
         propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
         person = identities.get(client.principal)
         if person is not None and delegation.REGISTRAR in person.roles:
-            agent = delegation.agent_of(person, name)
+            agent = delegation.build_agent_identity(person, name)
             step = partial(propose, "AGENT_REGISTERED", inputs={"principal": key.principal, "name": name})
             name, outcome = agent.name, await propose_with_certificate(client, key.principal, agent, step)
         else:
@@ -327,9 +327,9 @@ def _write_private_file(path: Path, data: bytes) -> None:
     The data is on the disk when this returns, so a crash cannot lose a key that the cluster already knows.
     """
     path.parent.mkdir(mode=0o700, exist_ok=True)
-    with new_file(path) as draft:
+    with replace_file_atomically(path) as draft:
         draft.unlink(missing_ok=True)
-        write_private(draft, data)
+        write_private_file(draft, data)
 
 
 async def find_home(path: Path) -> Home:
@@ -395,5 +395,5 @@ def config_folder() -> Path:
 
 def _repository_cache_folder(path: str, name: str) -> Path:
     """Return a repository's folder in the cache. A hash of its path keeps repositories of the same name apart."""
-    digits = digest_hex("folder", os.fsencode(path))[:8]
+    digits = compute_hex_digest("folder", os.fsencode(path))[:8]
     return user_cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"

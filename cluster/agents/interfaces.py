@@ -21,12 +21,12 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Protocol
 
-from cluster.agents.policy.runs import Run
-from cluster.agents.policy.submissions.findings import Evidence
+from cluster.agents.policy.runs import FinishedAgentRun
+from cluster.agents.policy.submissions.findings import SubmissionEvidence
 from cluster.agents.policy.submissions.gate_rules import FileChange
-from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
-from cluster.agents.policy.tasks.unmerged_dependencies import Delivered
-from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
+from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
+from cluster.agents.policy.tasks.unmerged_dependencies import DeliveredWork
+from swoosh.state import AgentInputRequest, AttemptRole, TaskRules, Usage
 
 
 class RepositoryError(Exception):
@@ -115,7 +115,7 @@ class ForgeHistory:
     delivered: str | None = None
     bases: tuple[str, ...] = ()
     merges: Mapping[str, str] = field(default_factory=dict)
-    dependencies: tuple[Delivered, ...] = ()
+    dependencies: tuple[DeliveredWork, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +170,7 @@ class Submission:
     files: tuple[FileChange, ...] = field(default=(), compare=False, repr=False)
     base: str = ""
     change: str = ""
-    evidence: Evidence = field(default_factory=Evidence, kw_only=True)
+    evidence: SubmissionEvidence = field(default_factory=SubmissionEvidence, kw_only=True)
 
 
 NO_CHANGE = Submission(commit="", size="no change was needed")
@@ -376,7 +376,7 @@ class Repository(Protocol):
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = ALL_PATHS,
+        protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
         """Put the submission, or else the snapshot, on a branch. Put each stray commit on a branch of its own.
 
@@ -394,7 +394,7 @@ class Repository(Protocol):
         """
         ...
 
-    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
         """Push a submission that could not be pushed earlier.
 
         Return its branch, or None if the commit is on another machine.
@@ -469,7 +469,7 @@ class AgentJob:
 class Execution(Protocol):
     """One run of an agent's program. The properties can be read at any time, also after ``run`` was cancelled."""
 
-    async def run(self) -> Run:
+    async def run(self) -> FinishedAgentRun:
         """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
 
         Raises:
@@ -502,7 +502,7 @@ class Execution(Protocol):
         ...
 
     @property
-    def request(self) -> AgentRequest | None:
+    def request(self) -> AgentInputRequest | None:
         """The request that the program is waiting for a person to answer, if any.
 
         The requests of a run have increasing numbers.

@@ -33,23 +33,23 @@ from cluster.agents.merging.notes import BLOCKING_PROBLEMS, MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.merging.warnings import MergerWarnings
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import Target
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.pull_requests.base_branch import BaseBranch
+from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.driver import PULL_REQUEST_WARNINGS, PullRequestDriver
-from cluster.agents.pull_requests.rule import DeliveryRule, Standby
+from cluster.agents.pull_requests.rule import DeliveryRuleKeeper, StandbyReporter
 from cluster.agents.target_branch.keeper import TargetKeeper
-from cluster.runtime.clock import Bell, Clock
-from cluster.runtime.together import end_all
+from cluster.runtime.clock import Clock, WakeupSignal
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Unavailable
-from swoosh.client.tasks import QUIET
+from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
 POLL_SECONDS = 5.0
 """How often the branches of a local repository are polled. The board is watched, and needs no polling."""
 _IGNORED_TRANSITIONS = (
-    *QUIET,
+    *PROGRESS_ONLY_TRANSITIONS,
     *("TASK_RETURNED", "TASK_ATTEMPT_RECORDED", "TASK_ANSWERED", "TASK_EDITED"),
     *("TASK_STOPPED", "TASK_MESSAGED", "TASK_REQUEST_MADE", "TASK_REQUEST_ANSWERED"),
     *("BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED", "TASKS_REVISED"),
@@ -67,7 +67,7 @@ class _MergerRole(Enum):
     STANDS_BY = auto()
 
 
-_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING_PROBLEMS)
+_BLOCKS_FOLLOWING = (*FOLLOWING_WARNINGS, MergerProblem.TARGET_AHEAD, MergerProblem.TARGET_BEHIND, *BLOCKING_PROBLEMS)
 _OBSOLETE_WARNINGS = {_MergerRole.MERGES: PULL_REQUEST_WARNINGS, _MergerRole.DELIVERS: FOLLOWING_WARNINGS}
 """The warnings that no longer apply once the project's rules give mergers this role."""
 
@@ -113,17 +113,17 @@ class Merger:
         self._target = TargetKeeper(repository, log, checks, notes, clock)
         self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages)
         self._following = FollowingDriver(repository, log, self._target, messages, notes)
-        self._rule = DeliveryRule(board, repository, forge, delivery)
-        self._standby = Standby(self._rule, log, notes, clock)
-        self.base_branch = BaseBranch(board, repository, self._warnings)
+        self._rule = DeliveryRuleKeeper(board, repository, forge, delivery)
+        self._standby = StandbyReporter(self._rule, log, notes, clock)
+        self.base_branch = BaseBranchTracker(board, repository, self._warnings)
         self._pull_requests: PullRequestDriver | None = None
         if forge:
             self._pull_requests = PullRequestDriver(
                 board, forge, repository, self.base_branch, log, self._batches, checks, messages, notes, clock
             )
         self._role = _MergerRole.STANDS_BY
-        self._bell = Bell()
-        self._idle_at: Target | None = None
+        self._bell = WakeupSignal()
+        self._idle_at: TargetBranchState | None = None
         """The state of the target when the merger last ran out of work, or None while some work is waiting."""
 
     @property
@@ -154,7 +154,7 @@ class Merger:
                     await self._work_on_changes()
                     continue
             why = f"another helper merges in {self._repository.location}; this one goes on when it ends"
-            self._notes.add_delay(MergeWarning(Problem.OTHER_MERGER, why))
+            self._notes.add_delay(MergeWarning(MergerProblem.OTHER_MERGER, why))
             await self._clock.sleep(POLL_SECONDS)
 
     async def catch_up(self) -> None:
@@ -175,7 +175,7 @@ class Merger:
         background = [asyncio.ensure_future(self._watch_board(changed))]
         if self._active_pull_requests:
             background.append(
-                asyncio.ensure_future(self._active_pull_requests.watcher.run(on_recovery=self._bell.ring))
+                asyncio.ensure_future(self._active_pull_requests.watcher.run(on_recovery=self._bell.wake))
             )
         try:
             while True:
@@ -185,25 +185,25 @@ class Merger:
                 if self._role is not role:
                     return
                 if not changed.is_set():
-                    await self._bell.rest(self._clock, seconds)
+                    await self._bell.wait_for_wakeup(self._clock, seconds)
                 for each in background:
                     if each.done():
                         each.result()
         finally:
-            await end_all(background)
+            await cancel_and_wait(background)
 
     async def _watch_board(self, changed: asyncio.Event) -> None:
         """Set ``changed`` whenever the board changes. Any number of changes during a check cause one more pass."""
         pull_requests = self._active_pull_requests
         try:
-            async for _ in self._board.changes(*(QUIET if pull_requests else _IGNORED_TRANSITIONS)):
+            async for _ in self._board.changes(*(PROGRESS_ONLY_TRANSITIONS if pull_requests else _IGNORED_TRANSITIONS)):
                 changed.set()
-                self._bell.ring()
+                self._bell.wake()
                 if pull_requests:
                     pull_requests.watcher.wake()
         finally:
             changed.set()
-            self._bell.ring()
+            self._bell.wake()
 
     async def _is_idle(self) -> bool:
         with suppress(RepositoryError, OSError):
@@ -218,9 +218,9 @@ class Merger:
             while await self._run_pass() is PassOutcome.CHANGED:
                 pass
         except (NotRecorded, Unavailable) as error:
-            self._notes.add_delay(MergeWarning(Problem.CLUSTER_ERROR, str(error)))
+            self._notes.add_delay(MergeWarning(MergerProblem.CLUSTER_ERROR, str(error)))
         except (RepositoryError, OSError) as error:
-            self._notes.add_delay(MergeWarning(Problem.REPOSITORY_ERROR, str(error)))
+            self._notes.add_delay(MergeWarning(MergerProblem.REPOSITORY_ERROR, str(error)))
         if self._role is role and role is not _MergerRole.STANDS_BY:
             with suppress(NotRecorded, Unavailable):
                 await self._log.record_delays()
@@ -231,20 +231,20 @@ class Merger:
         """Read the board, and do the next piece of work that is due."""
         self._notes.begin_pass()
         if hold := await self._board.hold():
-            self._notes.add_delay(MergeWarning(Problem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
+            self._notes.add_delay(MergeWarning(MergerProblem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
             return PassOutcome.BLOCKED
         snapshot = await self._log.read()
-        if await self._rule.record(snapshot.rules):
+        if await self._rule.record_wanted_rule(snapshot.rules):
             return PassOutcome.CHANGED
         if (role := self._choose_role(snapshot.rules)) is not self._role:
             self._role = role
             self._standby.reset()
             return PassOutcome.BLOCKED
         if role is _MergerRole.STANDS_BY:
-            return await self._standby.explain(snapshot)
+            return await self._standby.report_standby_reason(snapshot)
         for each in snapshot.queue.warnings or ():
             if each.code in _OBSOLETE_WARNINGS[role]:
-                self._warnings.clear(Problem(each.code), each.task)
+                self._warnings.clear(MergerProblem(each.code), each.task)
         return await (
             self._active_pull_requests.advance(snapshot)
             if self._active_pull_requests
@@ -277,12 +277,12 @@ class Merger:
         """
         with suppress(NotRecorded, Unavailable):
             rules = (await self._board.read()).rules
-            if not await self._board.hold() and await self._rule.record(rules):
+            if not await self._board.hold() and await self._rule.record_wanted_rule(rules):
                 rules = (await self._board.read()).rules
             self._role = self._choose_role(rules)
         return self._role
 
     def _choose_role(self, rules: TaskRules) -> _MergerRole:
-        if (rule := self._rule.in_force(rules)) is None:
+        if (rule := self._rule.get_effective_rule(rules)) is None:
             return _MergerRole.MERGES
         return _MergerRole.STANDS_BY if self._rule.find_obstacle(rule) else _MergerRole.DELIVERS

@@ -19,12 +19,12 @@ from contextvars import ContextVar
 from pathlib import Path
 
 from cluster.agents.interfaces import PreparedCommand
-from cluster.agents.policy.runs import Exit, Stop
-from cluster.agents.policy.text import CHARS, LINES, tail
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
+from cluster.agents.policy.text import CHARS, LINES, sanitize_tail
 from cluster.runtime import system
 from cluster.runtime.children import ChildProcess
-from cluster.runtime.clock import Clock, done_by
-from cluster.runtime.watchdog import GRACE_SECONDS, MARK, ProcessTree, stopping
+from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.runtime.watchdog import KILL_GRACE_SECONDS, WATCHDOG_MARK_VARIABLE, ProcessTree, stop_tree_if_parent_dies
 
 POLL_SECONDS, BUSY_POLL_SECONDS = 0.2, 0.005
 """How often the output is read: normally, and while the reader is behind."""
@@ -75,7 +75,7 @@ class OutputFile:
 
     def tail(self, lines: int = LINES, chars: int = CHARS) -> str:
         """Return the last lines of the output so far, with secrets and control characters removed."""
-        return tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
+        return sanitize_tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
     def raw_tail(self, size: int = _TAIL_BYTES) -> str:
         """Return the last ``size`` bytes of this run's output as text. Start at the beginning of a line if possible."""
@@ -275,7 +275,7 @@ async def run_command(
     pass_fds: Sequence[int] = (),
     is_hopeless: Callable[[], bool] = lambda: False,
     is_waiting: Callable[[], bool] = lambda: False,
-) -> Exit:
+) -> CommandExit:
     """Run a command until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
 
     The command inherits the file descriptors ``pass_fds``. Once ``is_hopeless`` returns True, the command is stopped,
@@ -288,7 +288,7 @@ async def run_command(
     """
     with (
         output.path.open("a+b", buffering=0) as log,
-        stopping(command.folder, pass_fds) as watchdog,
+        stop_tree_if_parent_dies(command.folder, pass_fds) as watchdog,
         ExitStack() as streams,
     ):
         if isinstance(stdin, Pipes):
@@ -297,7 +297,11 @@ async def run_command(
             source, sink = streams.enter_context((stdin or Path(os.devnull)).open("rb")).fileno(), log.fileno()
         reader = _OutputReader(output, log.fileno())
         reader.check_disk_space()
-        environment = {**command.environment, _FOLDER_VARIABLE: str(command.folder), MARK: watchdog.mark}
+        environment = {
+            **command.environment,
+            _FOLDER_VARIABLE: str(command.folder),
+            WATCHDOG_MARK_VARIABLE: watchdog.mark,
+        }
         process = await ChildProcess(
             command.arguments,
             folder=command.folder,
@@ -311,7 +315,7 @@ async def run_command(
         tracked = _TRACKED.get(set[int]())
         try:
             tracked.add(process.pid)
-            watchdog.watch(process.pid)
+            watchdog.watch_child(process.pid)
             result = await _wait_for_exit(ended, reader, clock, seconds, silence, is_hopeless, is_waiting)
         finally:
             tracked.discard(process.pid)
@@ -334,18 +338,22 @@ async def _wait_for_exit(
     silence: float | None,
     is_hopeless: Callable[[], bool],
     is_waiting: Callable[[], bool],
-) -> Exit:
+) -> CommandExit:
     """Wait until the command has ended or has to be stopped."""
     run_seconds = last_output = waited = 0.0
     polled_at = clock.monotonic()
     while True:
         pause = BUSY_POLL_SECONDS if reader.is_behind else POLL_SECONDS
-        has_ended = await done_by(clock, clock.monotonic() + pause, ended)
+        has_ended = await wait_until_deadline(clock, clock.monotonic() + pause, ended)
         before, polled_at = polled_at, clock.monotonic()
         elapsed = polled_at - before if polled_at - before < FROZEN_SECONDS else pause
         run_seconds += elapsed
         if has_ended:
-            return Exit(Stop.SIGNAL if ended.result() < 0 else Stop.EXITED, abs(ended.result()), run_seconds)
+            return CommandExit(
+                CommandEndCause.SIGNAL if ended.result() < 0 else CommandEndCause.EXITED,
+                abs(ended.result()),
+                run_seconds,
+            )
         if reader.poll():
             last_output = run_seconds
         if is_waiting():
@@ -354,18 +362,18 @@ async def _wait_for_exit(
             seconds, waited = seconds + waited, 0.0
         reader.check_disk_space()
         if is_hopeless():
-            return Exit(Stop.EXITED, 1, run_seconds)
+            return CommandExit(CommandEndCause.EXITED, 1, run_seconds)
         if run_seconds >= seconds:
-            return Exit(Stop.TIMEOUT, signal.SIGTERM, run_seconds)
+            return CommandExit(CommandEndCause.TIMEOUT, signal.SIGTERM, run_seconds)
         if silence is not None and run_seconds - last_output >= silence:
-            return Exit(Stop.SILENCE, signal.SIGTERM, run_seconds)
+            return CommandExit(CommandEndCause.SILENCE, signal.SIGTERM, run_seconds)
 
 
 async def _stop_process_tree(tree: ProcessTree, ended: asyncio.Future[int], clock: Clock) -> None:
     """Stop the remaining processes of a command: first with SIGTERM, and after a grace period with SIGKILL."""
-    if tree.send(signal.SIGTERM):
+    if tree.signal_all_processes(signal.SIGTERM):
         try:
-            await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)
+            await wait_until_deadline(clock, clock.monotonic() + KILL_GRACE_SECONDS, ended)
         finally:
-            tree.send(signal.SIGKILL)
+            tree.signal_all_processes(signal.SIGKILL)
     await ended

@@ -1,4 +1,4 @@
-"""`swoosh chaos`: causes faults while callers work, and judges what the callers were told.
+"""Implements `swoosh chaos`, which injects faults while callers work, and checks the responses that they received.
 
 A node never imports this package. The project's own fault tests in chaos/ build on it, and add faults that need root.
 """

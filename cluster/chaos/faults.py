@@ -14,31 +14,33 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from cluster.chaos.nodes import Nodes
-from cluster.chaos.plan import CUTS, Do, Step, To
-from cluster.chaos.programs import Unfit
-from swoosh.text import legible
+from cluster.chaos.nodes import ObservedCluster
+from cluster.chaos.plan import PARTITION_FAULTS, FaultKind, FaultStep, FaultTarget
+from cluster.chaos.programs import UnsupportedOnMachine
+from swoosh.text import replace_unprintable
 
-READY_WITHIN_SECONDS = 60.0
+READY_TIMEOUT_SECONDS = 60.0
 
-N = TypeVar("N", bound=Nodes)
-
-
-class Aborted(Exception):
-    """The run cannot go on, and the cluster is not to blame. The text says why, and what to do."""
+N = TypeVar("N", bound=ObservedCluster)
 
 
-class Fault(msgspec.Struct):
-    """One fault. Times are seconds of the monotonic clock.
-
-    Attributes:
-        said: what exactly was done.
-        exits: the exit codes of nodes that ended by themselves.
-        effective: False if it had no visible effect, so that the run proves nothing about it.
-        wrong: the expected reactions of nodes that did not happen.
+class RunAborted(Exception):
+    """Signals that the run cannot continue, though the cluster is not at fault. The message says why, and what to
+    do.
     """
 
-    do: Do
+
+class InjectedFault(msgspec.Struct):
+    """Records one injected fault. Times are in seconds on the monotonic clock.
+
+    Attributes:
+        said: Describes exactly what was done.
+        exits: Holds the exit codes of nodes that exited by themselves.
+        effective: Is False if the fault had no visible effect, so that the run proves nothing about it.
+        wrong: Describes the expected reactions of nodes that did not happen.
+    """
+
+    do: FaultKind
     nodes: list[str]
     start: float
     end: float = 0.0
@@ -49,117 +51,123 @@ class Fault(msgspec.Struct):
 
     @property
     def violation(self) -> str:
-        """The promise that nodes broke meanwhile; empty for none."""
+        """Describe the guarantee that nodes broke during the fault. Return an empty string if they broke none."""
         return f"{self.do}: {self.wrong}" if self.wrong else ""
 
     @property
-    def shortfall(self) -> str:
-        """Why it proves nothing; empty if it does."""
+    def no_effect_warning(self) -> str:
+        """Return a warning if the fault had no effect and so proves nothing, or else an empty string."""
         return "" if self.effective else f"{self.do} of {', '.join(self.nodes)} took no effect"
 
 
-class Teller:
-    """Tells what happens during a run, line by line. A run must end in order also if its terminal or pipe is gone."""
+class ProgressPrinter:
+    """Prints the progress of a run.
 
-    def tell(self, text: str) -> None:
-        """What was done."""
+    It ignores write errors, so that a run ends cleanly even if its terminal or pipe is gone.
+    """
+
+    def print_progress(self, text: str) -> None:
+        """Print a progress message to standard output."""
         with suppress(OSError):
-            print(indent(legible(text), "  "), flush=True)
+            print(indent(replace_unprintable(text), "  "), flush=True)
 
     def warn(self, text: str) -> None:
-        """What went wrong."""
+        """Print a warning to standard error."""
         with suppress(OSError):
-            print(indent(legible(text), "  "), file=sys.stderr, flush=True)
+            print(indent(replace_unprintable(text), "  "), file=sys.stderr, flush=True)
 
 
-class Injector(ABC, Generic[N]):
-    """Causes faults in one cluster. Each begins only when all nodes are ready, and is ended also after an error."""
+class FaultInjector(ABC, Generic[N]):
+    """Injects faults into one cluster.
+
+    Each fault begins only when all nodes are ready, and is ended even after an error.
+    """
 
     def __init__(self, cluster: N, seed: int = 0) -> None:
         self.cluster, self.seed, self._chance = cluster, seed, random.Random(seed)
-        self.faults: list[Fault] = []
+        self.faults: list[InjectedFault] = []
         self.skipped: list[str] = []
         """Steps this machine cannot do, with the reason."""
-        self.teller = Teller()
+        self.teller = ProgressPrinter()
         self._open: dict[int, AsyncIterator[None]] = {}
 
-    async def run(self, steps: Sequence[Step]) -> None:
-        """Every step, one after another."""
+    async def run(self, steps: Sequence[FaultStep]) -> None:
+        """Run the steps one after another."""
         for step in steps:
             for number in range(step.times):
                 await asyncio.sleep(step.after)
-                await self.once(step, number)
+                await self.run_step_once(step, number)
 
-    async def once(self, step: Step, number: int = 0) -> None:
-        """Cause a fault, let it last, and end it. ``number``: how often this step was done before."""
+    async def run_step_once(self, step: FaultStep, number: int = 0) -> None:
+        """Cause a fault, wait for its duration, and end it. ``number`` says how often this step has run before."""
         try:
             fault = await self.cause(step, number)
-        except Unfit as reason:
-            self.skip(step.do, reason)
+        except UnsupportedOnMachine as reason:
+            self.record_skipped(step.do, reason)
             return
         try:
-            self.teller.tell(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
+            self.teller.print_progress(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
             await asyncio.sleep(step.hold)
             fault.effective = await self._has_effect(fault)
         finally:
             await self.end(fault)
         if step.settle:
-            await self.cluster.ready(READY_WITHIN_SECONDS)
+            await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
 
-    def skip(self, what: str, reason: Unfit) -> None:
-        """Note what this machine cannot do."""
+    def record_skipped(self, what: str, reason: UnsupportedOnMachine) -> None:
+        """Record a step that this machine cannot run, with the reason."""
         self.skipped.append(f"{what}: {reason}")
-        self.teller.tell(f"skipped {self.skipped[-1]}")
+        self.teller.print_progress(f"skipped {self.skipped[-1]}")
 
-    async def cause(self, step: Step, number: int = 0) -> Fault:
-        """Cause a fault, which lasts until `end`.
+    async def cause(self, step: FaultStep, number: int = 0) -> InjectedFault:
+        """Cause a fault, which lasts until ``end`` is called.
 
         Raises:
-            Unfit: this machine cannot do that.
+            UnsupportedOnMachine: This machine cannot cause the fault.
         """
-        fault = Fault(step.do, await self._targets(step, number), time.monotonic())
+        fault = InjectedFault(step.do, await self._choose_target_nodes(step, number), time.monotonic())
         lasting = self._fault(step, fault)
         await anext(lasting)
         self.faults.append(fault)
         self._open[id(fault)] = lasting
         return fault
 
-    async def end(self, fault: Fault) -> None:
-        """Repair what `cause` did."""
+    async def end(self, fault: InjectedFault) -> None:
+        """Repair a fault that ``cause`` has injected."""
         try:
             await anext(self._open.pop(id(fault)), None)
         finally:
             fault.end = time.monotonic()
-        for complaint in filter(None, (fault.violation, fault.shortfall)):
+        for complaint in filter(None, (fault.violation, fault.no_effect_warning)):
             self.teller.warn(complaint)
 
-    async def _targets(self, step: Step, number: int) -> list[str]:
-        leader = await self.cluster.ready(READY_WITHIN_SECONDS)
+    async def _choose_target_nodes(self, step: FaultStep, number: int) -> list[str]:
+        leader = await self.cluster.wait_until_ready(READY_TIMEOUT_SECONDS)
         nodes = self.cluster.running
         followers = [node for node in nodes if node != leader]
         match step.to:
-            case To.LEADER:
+            case FaultTarget.LEADER:
                 return [leader]
-            case To.FOLLOWER:
+            case FaultTarget.FOLLOWER:
                 return [self._chance.choice(followers)]
-            case To.ANY:
+            case FaultTarget.ANY:
                 return [self._chance.choice(nodes)]
-            case To.IN_TURN:
+            case FaultTarget.IN_TURN:
                 return [nodes[number % len(nodes)]]
-            case To.MAJORITY:
+            case FaultTarget.MAJORITY:
                 return [leader, *followers[: len(self.cluster.nodes) // 2]]
-            case To.ALL:
+            case FaultTarget.ALL:
                 return nodes
 
     @abstractmethod
-    def _fault(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        """A generator that causes the fault before its ``yield``, and ends it after that."""
+    def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+        """Return a generator that causes the fault before its ``yield``, and ends the fault after it."""
 
-    async def _has_effect(self, fault: Fault) -> bool:
-        """Whether a fault that is about to end has had an effect."""
-        return await self._somebody_is_missed() if fault.do in CUTS else fault.effective
+    async def _has_effect(self, fault: InjectedFault) -> bool:
+        """Return whether a fault that is about to end has had an effect."""
+        return await self._is_any_peer_unreachable() if fault.do in PARTITION_FAULTS else fault.effective
 
-    async def _somebody_is_missed(self) -> bool:
-        """Whether any node reports that it cannot reach another one."""
+    async def _is_any_peer_unreachable(self) -> bool:
+        """Return whether any node reports that it cannot reach another node."""
         reports = (await self.cluster.survey()).reports.values()
         return any(not peer["reachable"] for report in reports for peer in report["consensus"]["peers"])

@@ -1,4 +1,4 @@
-"""What a run must undo, stored before it is done. So the next run can repair what a killed one has left."""
+"""Stores how to undo each change before a run makes it, so that the next run can clean up after one that was killed."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.local.throwaway import state_folder
+from cluster.agents.local.throwaway import command_state_folder
 from cluster.agents.names import is_locked, try_lock
-from cluster.chaos.faults import Aborted
-from cluster.runtime.durable import new_file, sync_names
-from swoosh.errors import UNREADABLE
+from cluster.chaos.faults import RunAborted
+from cluster.runtime.durable import replace_file_atomically, sync_directory
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
 
-class Command(msgspec.Struct, frozen=True):
-    """An operator's shell command for one node, with its folder, variables and time limit."""
+class NodeShellCommand(msgspec.Struct, frozen=True):
+    """Holds an operator's shell command for one node, with its folder, variables and time limit."""
 
     node: str
     script: str
@@ -25,32 +25,32 @@ class Command(msgspec.Struct, frozen=True):
 
 
 class Leftovers(msgspec.Struct):
-    """What a run has changed in an operator's cluster: faults to undo, and projects to close."""
+    """Lists a run's changes to an operator's cluster: the faults to undo, and the projects to close."""
 
     cluster_id: str
     endpoints: list[str]
-    undo: list[Command] = []
+    undo: list[NodeShellCommand] = []
     projects: list[str] = []
 
 
-class Record:
-    """The locked file with the ``Leftovers`` of one cluster. Only one run at a time has it."""
+class LeftoversFile:
+    """Manages the locked file with the ``Leftovers`` of one cluster. Only one run at a time can open it."""
 
     def __init__(self, cluster_id: str, endpoints: list[str]) -> None:
-        """Raises Aborted: another run has it, or it is damaged."""
-        self.path = leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
+        """Lock and read the file. Raise ``RunAborted`` if another run has locked it, or if it is damaged."""
+        self.path = get_leftovers_folder() / f"{cluster_id.encode().hex()[:128]}.json"
         lock = try_lock(self.path.with_suffix(".lock"))
         if lock is None:
-            raise Aborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
+            raise RunAborted("another `swoosh chaos` is running against this cluster; wait for it, or stop it")
         self._lock = lock
-        self.left = _read(self.path) if self.path.exists() else Leftovers(cluster_id, endpoints)
+        self.left = _read_leftovers(self.path) if self.path.exists() else Leftovers(cluster_id, endpoints)
 
     def store(self) -> None:
-        """Write it to disk, or remove the file if nothing is left."""
+        """Write the leftovers to disk, or remove the file if there are none."""
         if self.left.undo or self.left.projects:
-            with new_file(self.path) as draft:
+            with replace_file_atomically(self.path) as draft:
                 draft.write_bytes(msgspec.json.format(msgspec.json.encode(self.left)))
-            sync_names(self.path.parent.parent)  # the folder may be new
+            sync_directory(self.path.parent.parent)  # the folder may be new
         else:
             self.path.unlink(missing_ok=True)
 
@@ -58,26 +58,31 @@ class Record:
         os.close(self._lock)
 
 
-def leftovers_folder() -> Path:
-    """Return the folder in which runs keep what must survive them."""
-    return state_folder("chaos")
+def get_leftovers_folder() -> Path:
+    """Return the folder for files that must outlive a run."""
+    return command_state_folder("chaos")
 
 
-def recorded_cluster(endpoints: list[str]) -> str | None:
-    """The id of a cluster with leftovers at one of these endpoints. Its nodes may all be down, and cannot be asked."""
-    found = map(_read, sorted(leftovers_folder().glob("*.json")))
+def find_recorded_cluster_id(endpoints: list[str]) -> str | None:
+    """Find the id of a cluster with leftovers at one of these endpoints.
+
+    Its nodes are not asked, since all may be down.
+    """
+    found = map(_read_leftovers, sorted(get_leftovers_folder().glob("*.json")))
     return next((left.cluster_id for left in found if set(left.endpoints) & set(endpoints)), None)
 
 
-def unrepaired() -> list[Leftovers]:
-    """What runs have left that no longer run."""
+def list_unrepaired_leftovers() -> list[Leftovers]:
+    """List the leftovers of runs that have ended."""
     return [
-        _read(path) for path in sorted(leftovers_folder().glob("*.json")) if not is_locked(path.with_suffix(".lock"))
+        _read_leftovers(path)
+        for path in sorted(get_leftovers_folder().glob("*.json"))
+        if not is_locked(path.with_suffix(".lock"))
     ]
 
 
-def _read(path: Path) -> Leftovers:
+def _read_leftovers(path: Path) -> Leftovers:
     try:
         return msgspec.json.decode(path.read_bytes(), type=Leftovers)
-    except UNREADABLE as error:
-        raise Aborted(f"{path} is damaged ({error}); undo the faults that it names by hand, and delete it") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise RunAborted(f"{path} is damaged ({error}); undo the faults that it names by hand, and delete it") from None

@@ -1,6 +1,6 @@
-"""A real cluster on this machine, with processes, disks and sockets, made with the commands an operator uses.
+"""Runs a real cluster on this machine, with processes, disks and sockets, using the same commands as an operator.
 
-It only does what an operator can do: start, kill and ask nodes. It never changes a node's internals. The nodes' logs
+It only does what an operator can do: start, kill and query nodes. It never changes a node's internals. The nodes' logs
 are in the cluster's directory. ``close`` ends all processes. The caller decides on which network and disk a node runs.
 """
 
@@ -14,25 +14,25 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster.chaos.nodes import Nodes
-from cluster.chaos.programs import Program, Trouble, free_base_port, ordered, swoosh
-from cluster.cli.keys import RECIPIENTS
-from cluster.cli.keys import replace as replace_file
-from cluster.network.node_list import SUMMARY, NodeList, serve_command
-from cluster.runtime.children import PACKAGES
+from cluster.chaos.nodes import ObservedCluster
+from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, find_free_base_port, run_swoosh_checked, swoosh
+from cluster.cli.keys import RECIPIENTS_FILE_NAME
+from cluster.cli.keys import replace_file_keeping_owner as replace_file
+from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList, build_serve_command
+from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import secret_files
 from swoosh.client import Client, Key
 
-STOP_SECONDS = 20.0
+STOP_TIMEOUT_SECONDS = 20.0
 
 
-class LiveCluster(Nodes):
-    """Nodes of one cluster, each a process of its own, running or not."""
+class LiveCluster(ObservedCluster):
+    """Starts and stops the nodes of one local cluster, each in its own process."""
 
     def __init__(self, directory: Path) -> None:
-        """Use a cluster that ``swoosh init`` made in ``directory``. Starts nothing."""
+        """Use a cluster that ``swoosh init`` created in ``directory``. Do not start any node."""
         self.directory = directory
-        listed = NodeList.read(directory / SUMMARY)
+        listed = NodeList.read(directory / NODE_LIST_FILE_NAME)
         super().__init__(listed.cluster_id, {node.id: node.http for node in listed.nodes})
         self.keys = directory / "keys"
         self.commands: dict[str, list[str]] = {node: [] for node in self.nodes}
@@ -44,22 +44,22 @@ class LiveCluster(Nodes):
         self.versions: dict[str, Path] = {}
         """The folder of the version with which a node starts, for each node that does not run this one."""
         self._configs = {node.id: node.config for node in listed.nodes}
-        self._running: dict[str, Program] = {}
+        self._running: dict[str, BackgroundProgram] = {}
 
     @classmethod
-    def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGES) -> LiveCluster:
+    def create(cls, directory: Path, *options: str, nodes: int = 3, version: Path = PACKAGE_ROOT) -> LiveCluster:
         """Make a cluster with ``swoosh init`` on free ports; ``options`` are passed to init. ``version`` is the folder
         of the version that makes it."""
-        ports = ("--base-port", free_base_port(nodes))
-        ordered("init", directory, "--nodes", nodes, *ports, *options, version=version)
+        ports = ("--base-port", find_free_base_port(nodes))
+        run_swoosh_checked("init", directory, "--nodes", nodes, *ports, *options, version=version)
         return cls(directory)
 
-    def add(self, node: str, url: str) -> None:
-        """Take in a node whose directory ``swoosh member change`` makes. Starts nothing."""
+    def add_node(self, node: str, url: str) -> None:
+        """Register a node whose directory ``swoosh member change`` creates. Do not start it."""
         self.nodes[node], self.commands[node], self.environment[node] = url, [], {}
         self._configs[node] = self.directory / node / "swoosh.toml"
 
-    def remove(self, node: str) -> None:
+    def remove_node(self, node: str) -> None:
         """Stop a node that is no longer a member, and forget it."""
         self.stop(node)
         del self.nodes[node], self._configs[node]
@@ -68,35 +68,39 @@ class LiveCluster(Nodes):
 
     @property
     def running(self) -> list[str]:
-        """Ids of the nodes that were started and not stopped."""
+        """Return the ids of the nodes that were started and not stopped."""
         return sorted(self._running)
 
     @property
     def pids(self) -> list[int]:
-        """Process ids of the running nodes."""
+        """Return the process ids of the running nodes."""
         return [self._running[node].pid for node in self.running]
 
-    def home(self, node: str) -> Path:
-        """The directory with all files of a node."""
+    def get_node_directory(self, node: str) -> Path:
+        """Return the directory that contains all files of a node."""
         return self._configs[node].parent
 
-    def configure(self, section: str) -> None:
-        """Add a section to the configuration of every node, for good: its disk may lose power."""
+    def append_config_section(self, section: str) -> None:
+        """Add a section to every node's configuration. Write it durably, because the node's disk may lose power."""
         for path in self._configs.values():
             replace_file(path, f"{path.read_text()}\n{section}\n".encode())
 
-    def seal(self, name: str, text: str) -> None:
+    def write_sealed_file(self, name: str, text: str) -> None:
         """Give every node a sealed file, as ``swoosh keys seal`` does."""
-        for home in map(self.home, self.nodes):
-            (home / name).write_bytes(secret_files.seal(text.encode(), secret_files.recipients_in(home / RECIPIENTS)))
+        for home in map(self.get_node_directory, self.nodes):
+            (home / name).write_bytes(
+                secret_files.encrypt_for_recipients(
+                    text.encode(), secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
+                )
+            )
 
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
         for node in nodes or self.nodes:
-            serve = serve_command(self._configs[node], self.versions.get(node, PACKAGES))
+            serve = build_serve_command(self._configs[node], self.versions.get(node, PACKAGE_ROOT))
             command = [*self.commands[node], *serve, *options]
-            self._running[node] = Program(
-                self.log(node),
+            self._running[node] = BackgroundProgram(
+                self.get_log_path(node),
                 *command,
                 variables=self.environment[node],
                 apart=self.apart,
@@ -106,12 +110,17 @@ class LiveCluster(Nodes):
 
     swoosh = staticmethod(swoosh)
 
-    def order(self, *words: object, answer: str = "", **whom: Any) -> subprocess.CompletedProcess[str]:
-        """Run a ``swoosh`` command that asks the nodes; ``whom`` as in `addressed`, by default as an admin."""
-        return swoosh(*words, *self.addressed(**{"key": "admin", **whom}), answer=answer)
+    def run_cluster_command(self, *words: object, answer: str = "", **whom: Any) -> subprocess.CompletedProcess[str]:
+        """Run a ``swoosh`` command against the nodes, as an admin by default.
 
-    def addressed(self, key: str = "", via: Sequence[str] = ()) -> list[str]:
-        """The options with which a command signs as ``key``, if given, and asks the nodes ``via``, or all."""
+        ``whom`` is passed to ``build_client_options``.
+        """
+        return swoosh(*words, *self.build_client_options(**{"key": "admin", **whom}), answer=answer)
+
+    def build_client_options(self, key: str = "", via: Sequence[str] = ()) -> list[str]:
+        """Build the options that make a command sign with ``key``, if given, and contact the nodes ``via``, or all
+        nodes.
+        """
         signed = ["--key", str(self.keys / f"{key}.pem")] if key else []
         return signed + [word for node in via or self.nodes for word in ("--endpoint", self.nodes[node])]
 
@@ -119,50 +128,52 @@ class LiveCluster(Nodes):
         """Send SIGKILL to all of them at once, and to what they started. What a process had not written is lost."""
         programs = [self._running.pop(node) for node in nodes]
         for each in programs:
-            each.send(signal.SIGKILL)
+            each.send_signal(signal.SIGKILL)
         for each in programs:
             each.close()
 
     def stop(self, node: str) -> int:
-        """Send SIGTERM and return the exit code.
+        """Send SIGTERM to a node, and return its exit code.
 
         Raises:
-            Trouble: it did not end in time.
+            ExpectationFailed: The node did not exit in time.
         """
         program = self._running.pop(node)
-        program.send(signal.SIGTERM)
+        program.send_signal(signal.SIGTERM)
         try:
-            return program.wait(STOP_SECONDS)
+            return program.wait(STOP_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             program.close()
-            raise Trouble(f"{node} did not stop within {STOP_SECONDS:g} s{self.logs()}") from None
+            raise ExpectationFailed(
+                f"{node} did not stop within {STOP_TIMEOUT_SECONDS:g} s{self.format_log_tails()}"
+            ) from None
 
     def pause(self, node: str) -> None:
-        """Send SIGSTOP: the process stays alive and does not answer."""
-        self._running[node].send(signal.SIGSTOP)
+        """Send SIGSTOP to a node, so that its process stays alive but does not respond."""
+        self._running[node].send_signal(signal.SIGSTOP)
 
     def resume(self, node: str) -> None:
         """Send SIGCONT."""
-        self._running[node].send(signal.SIGCONT)
+        self._running[node].send_signal(signal.SIGCONT)
 
     def pid(self, node: str) -> int:
-        """The process id of a running node."""
+        """Return the process id of a running node."""
         return self._running[node].pid
 
     def exit_code(self, node: str) -> int | None:
-        """The exit code of a node that ended by itself; None while it runs."""
+        """Return the exit code of a node that exited by itself, or None while it runs."""
         return self._running[node].exit_code
 
-    async def ended(self, node: str, timeout: float = 60.0) -> int:
-        """Wait until a node that was started ends by itself; the exit code.
+    async def wait_for_exit(self, node: str, timeout: float = 60.0) -> int:
+        """Wait until a started node exits by itself, and return its exit code.
 
         Raises:
-            Trouble: it did not in time.
+            ExpectationFailed: The node did not exit in time.
         """
         try:
             code = await asyncio.to_thread(self._running[node].wait, timeout)
         except subprocess.TimeoutExpired:
-            raise Trouble(f"waited {timeout:g} s for {node} to end{self.logs()}") from None
+            raise ExpectationFailed(f"waited {timeout:g} s for {node} to end{self.format_log_tails()}") from None
         self._running.pop(node).close()
         return code
 
@@ -170,27 +181,33 @@ class LiveCluster(Nodes):
         """End every process that still runs."""
         self.kill(*self.running)
 
-    def log(self, node: str) -> Path:
-        """Where a node's output goes."""
+    def get_log_path(self, node: str) -> Path:
+        """Return the path of the file that receives a node's output."""
         return self.directory / f"{node}.log"
 
-    def logs(self, lines: int = 10) -> str:
-        """The end of every log, for the text of a failure."""
+    def format_log_tails(self, lines: int = 10) -> str:
+        """Format the last lines of every node's log, for an error message."""
         parts = []
         for node in self.nodes:
-            text = self.log(node).read_text(errors="replace").splitlines() if self.log(node).exists() else []
+            text = (
+                self.get_log_path(node).read_text(errors="replace").splitlines()
+                if self.get_log_path(node).exists()
+                else []
+            )
             parts += [f"--- {node}", *(line[:400] for line in text[-lines:])]
         return "\n" + "\n".join(parts)
 
     # --- asking -------------------------------------------------------------------------------------------------------
 
-    def key(self, name: str) -> Key:
-        """A key that init made: admin, operator, policy, proposer, provider, agent-1..3, elector-1..3."""
+    def load_key(self, name: str) -> Key:
+        """Load a key that init created: admin, operator, policy, proposer, provider, agent-1..3 or elector-1..3."""
         return Key.load(self.keys / f"{name}.pem")
 
     @asynccontextmanager
-    async def client(self, key: str | None = None, *, via: Sequence[str] = ()) -> AsyncIterator[Client]:
-        """A client that signs as ``key`` and asks the nodes ``via``, the first one first; default all."""
+    async def open_client(self, key: str | None = None, *, via: Sequence[str] = ()) -> AsyncIterator[Client]:
+        """Open a client that signs with ``key`` and contacts the nodes ``via`` in that order, or all nodes by
+        default.
+        """
         endpoints = [self.nodes[node] for node in via or self.nodes]
-        async with Client(endpoints, key=self.key(key) if key else None) as client:
+        async with Client(endpoints, key=self.load_key(key) if key else None) as client:
             yield client

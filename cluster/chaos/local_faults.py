@@ -1,4 +1,4 @@
-"""The faults that an ordinary user can cause in a local cluster: of processes, and of the links between them."""
+"""Injects the process and network faults that a user without root can cause in a local cluster."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Protocol
 
-from cluster.chaos.faults import Fault, Injector
+from cluster.chaos.faults import FaultInjector, InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import LINKS, Do, Step
+from cluster.chaos.plan import NETWORK_FAULTS, FaultKind, FaultStep
 
-LOCAL_FAULTS = LINKS | {Do.KILL, Do.STOP, Do.PAUSE}
+LOCAL_FAULTS = NETWORK_FAULTS | {FaultKind.KILL, FaultKind.STOP, FaultKind.PAUSE}
 
 
-class Links(Protocol):
-    """The network between the nodes, as ``Proxies`` offers it."""
+class NetworkLinks(Protocol):
+    """Controls the network links between the nodes. ``LinkProxies`` implements it."""
 
     def cut(self, source: str, target: str) -> None: ...
 
@@ -27,30 +27,35 @@ class Links(Protocol):
     def normal(self, node: str) -> None: ...
 
 
-class LocalFaults(Injector[LiveCluster]):
-    """Each fault has a method of its name, which causes it before its ``yield`` and ends it after that."""
+class LocalFaultInjector(FaultInjector[LiveCluster]):
+    """Injects faults into a local cluster.
 
-    def __init__(self, cluster: LiveCluster, network: Links, seed: int = 0) -> None:
+    Each fault has a method of the same name, which causes the fault before its ``yield`` and ends it afterwards.
+    """
+
+    def __init__(self, cluster: LiveCluster, network: NetworkLinks, seed: int = 0) -> None:
         super().__init__(cluster, seed)
         self._network = network
 
-    def _fault(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         lasting: AsyncIterator[None] = getattr(self, f"_{step.do.name.lower()}")(step, fault)
         return lasting
 
-    async def _kill(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _kill(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         self.cluster.kill(*fault.nodes)
         yield
         await self._start(*fault.nodes)
 
     async def _start(self, *nodes: str) -> None:
-        """Start those that do not run. A fault ends when their processes answer: the time an interpreter takes to load
-        does not count."""
+        """Start those nodes that are not running, and wait until they respond.
+
+        A fault ends only then, so that the interpreter's startup does not count as recovery time.
+        """
         if missing := [node for node in nodes if node not in self.cluster.running]:
             self.cluster.start(*missing)
-        await self.cluster.up(*nodes)
+        await self.cluster.wait_until_up(*nodes)
 
-    async def _stop(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _stop(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for node in fault.nodes:
             code = await asyncio.to_thread(self.cluster.stop, node)
             if code:
@@ -58,15 +63,15 @@ class LocalFaults(Injector[LiveCluster]):
         yield
         await self._start(*fault.nodes)
 
-    async def _pause(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _pause(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         for node in fault.nodes:
             self.cluster.pause(node)
         yield
         for node in fault.nodes:
             self.cluster.resume(node)
 
-    async def _cut(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        links = grudge(step.do, fault.nodes, list(self.cluster.nodes), self._chance)
+    async def _cut(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+        links = choose_links_to_cut(step.do, fault.nodes, list(self.cluster.nodes), self._chance)
         fault.said = f"({len(links)} directed links)"
         for link in links:
             self._network.cut(*link)
@@ -76,8 +81,8 @@ class LocalFaults(Injector[LiveCluster]):
 
     _isolate = _mute = _deafen = _halve = _bridge = _cut
 
-    async def _flap(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        links = grudge(Do.ISOLATE, fault.nodes, list(self.cluster.nodes), self._chance)
+    async def _flap(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
+        links = choose_links_to_cut(FaultKind.ISOLATE, fault.nodes, list(self.cluster.nodes), self._chance)
         fault.said = f"every {step.period:g} s"
 
         async def flapping() -> None:
@@ -95,7 +100,7 @@ class LocalFaults(Injector[LiveCluster]):
         for link in links:
             self._network.mend(*link)
 
-    async def _slow(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+    async def _slow(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         fault.said = f"{step.rate_kbit} kbit/s, {step.delay_ms} ms"
         for node in fault.nodes:
             self._network.slow(node, step.rate_kbit, step.delay_ms)
@@ -104,30 +109,32 @@ class LocalFaults(Injector[LiveCluster]):
             self._network.normal(node)
 
 
-def grudge(do: Do, targets: Sequence[str], nodes: Sequence[str], chance: random.Random) -> list[tuple[str, str]]:
-    """The links to cut, as (source, target) pairs."""
+def choose_links_to_cut(
+    do: FaultKind, targets: Sequence[str], nodes: Sequence[str], chance: random.Random
+) -> list[tuple[str, str]]:
+    """Return the links that the fault cuts, as (source, target) pairs."""
     others = [node for node in nodes if node not in targets]
     match do:
-        case Do.MUTE:
+        case FaultKind.MUTE:
             return [(target, other) for target in targets for other in others]
-        case Do.DEAFEN:
+        case FaultKind.DEAFEN:
             return [(other, target) for target in targets for other in others]
-        case Do.BRIDGE:
-            return between(*halves(others, chance))
-        case Do.HALVE:
+        case FaultKind.BRIDGE:
+            return list_links_between(*split_into_halves(others, chance))
+        case FaultKind.HALVE:
             fewer = (len(nodes) - 1) // 2
             with_it = chance.sample(others, max(0, fewer - len(targets)))
-            return between([*targets, *with_it], [other for other in others if other not in with_it])
+            return list_links_between([*targets, *with_it], [other for other in others if other not in with_it])
         case _:
-            return between(targets, others)
+            return list_links_between(targets, others)
 
 
-def between(some: Sequence[str], others: Sequence[str]) -> list[tuple[str, str]]:
-    """Every directed link between two groups."""
+def list_links_between(some: Sequence[str], others: Sequence[str]) -> list[tuple[str, str]]:
+    """List every directed link between two groups of nodes."""
     return [pair for a in some for b in others for pair in ((a, b), (b, a))]
 
 
-def halves(nodes: Sequence[str], chance: random.Random) -> tuple[list[str], list[str]]:
-    """Two groups of about the same size."""
+def split_into_halves(nodes: Sequence[str], chance: random.Random) -> tuple[list[str], list[str]]:
+    """Split the nodes at random into two groups of about the same size."""
     shuffled = chance.sample(list(nodes), len(nodes))
     return shuffled[: len(nodes) // 2], shuffled[len(nodes) // 2 :]

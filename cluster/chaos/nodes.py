@@ -1,4 +1,4 @@
-"""The nodes of a cluster as a caller sees them: ask how they are, and wait until they are ready."""
+"""Queries the status of a cluster's nodes from outside, and waits until they are ready."""
 
 from __future__ import annotations
 
@@ -7,15 +7,23 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar, overload
 
-from cluster.chaos.programs import Trouble
-from cluster.cli.inspect import Report, Survey
-from cluster.cli.node_survey import ANSWER_SECONDS, ASK_SECONDS, common_leader, survey_of
+from cluster.chaos.programs import ExpectationFailed
+from cluster.cli.inspect import ClusterSurvey, HealthReport
+from cluster.cli.node_survey import (
+    SURVEY_INTERVAL_SECONDS,
+    SURVEY_TIMEOUT_SECONDS,
+    find_common_leader,
+    survey_nodes_of_cluster,
+)
 
 T = TypeVar("T")
 
 
-class Nodes:
-    """The nodes of one cluster, {id: base URL}, wherever they run. ``token`` is the one that reads need."""
+class ObservedCluster:
+    """Queries the nodes of one cluster, wherever they run.
+
+    ``nodes`` maps ids to base URLs, and ``token`` authorizes reads.
+    """
 
     def __init__(self, cluster_id: str, nodes: dict[str, str], token: str | None = None) -> None:
         self.cluster_id, self.nodes, self.token = cluster_id, nodes, token
@@ -24,43 +32,43 @@ class Nodes:
 
     @property
     def endpoints(self) -> list[str]:
-        """The base URL of every node."""
+        """Return the base URL of every node."""
         return list(self.nodes.values())
 
     @property
     def running(self) -> list[str]:
-        """Ids of the nodes that are expected to answer."""
+        """Return the ids of the nodes that are expected to respond."""
         return sorted(self.nodes)
 
     def exit_code(self, node: str) -> int | None:
-        """The exit code of a node that is known to have ended by itself."""
+        """Return the exit code of a node that is known to have exited by itself, or else None."""
         return None
 
-    def logs(self, lines: int = 10) -> str:
-        """The end of every log that can be read from here, for the text of a failure."""
+    def format_log_tails(self, lines: int = 10) -> str:
+        """Format the last lines of every log that is readable from this machine, for an error message."""
         return ""
 
-    async def survey(self, project: str = "default", *, within: float = ANSWER_SECONDS) -> Survey:
+    async def survey(self, project: str = "default", *, within: float = SURVEY_TIMEOUT_SECONDS) -> ClusterSurvey:
         """Ask every node for its current status report."""
-        return await survey_of(self.cluster_id, self.endpoints, within, project)
+        return await survey_nodes_of_cluster(self.cluster_id, self.endpoints, within, project)
 
-    async def report(self, node: str) -> Report:
-        """The status report of one node. A busy one may need several attempts."""
+    async def fetch_status_report(self, node: str) -> HealthReport:
+        """Fetch the status report of one node. Retry until it responds, since it may be busy."""
 
-        async def told() -> Report | None:
+        async def told() -> HealthReport | None:
             return (await self.survey()).reports.get(node)
 
         return await self.wait_for(f"{node} to answer", told)
 
-    async def ready(self, timeout: float = 60.0) -> str:
-        """Wait until every running node serves and follows the same running leader. Returns the leader."""
+    async def wait_until_ready(self, timeout: float = 60.0) -> str:
+        """Wait until every running node serves requests and follows the same running leader. Return that leader."""
 
         async def settled() -> str | None:
-            return common_leader(await self.survey(), self.running)
+            return find_common_leader(await self.survey(), self.running)
 
         return await self.wait_for("every running node to be ready", settled, timeout)
 
-    async def up(self, *nodes: str, timeout: float = 60.0) -> None:
+    async def wait_until_up(self, *nodes: str, timeout: float = 60.0) -> None:
         """Wait until these newly started nodes answer requests."""
 
         async def up() -> bool:
@@ -68,14 +76,14 @@ class Nodes:
 
         await self.wait_for(f"{', '.join(nodes)} to answer", up, timeout)
 
-    async def agreed(self, timeout: float = 60.0, *, nodes: int | None = None) -> Survey:
+    async def wait_for_agreement(self, timeout: float = 60.0, *, nodes: int | None = None) -> ClusterSurvey:
         """Wait until ``nodes`` nodes have the same state at the same index. The default is all, including stopped
         ones."""
         wanted = len(self.nodes) if nodes is None else nodes
 
-        async def agreed() -> Survey | None:
+        async def agreed() -> ClusterSurvey | None:
             found = await self.survey()
-            agreement = found.agreement()
+            agreement = found.find_agreement()
             return found if agreement and agreement.agreeing >= wanted else None
 
         return await self.wait_for(f"{wanted} nodes to agree", agreed, timeout)
@@ -90,7 +98,7 @@ class Nodes:
         """Ask until there is an answer other than None, False or nothing.
 
         Raises:
-            Trouble: a node ended by itself, or there was none in time.
+            ExpectationFailed: a node ended by itself, or there was none in time.
         """
         timeout = max(timeout, self.patience)
         deadline = time.monotonic() + timeout
@@ -102,7 +110,9 @@ class Nodes:
                 return answer
             ended = {node: code for node in self.running if (code := self.exit_code(node)) is not None}
             if ended:
-                raise Trouble(f"waiting for {what}: ended by themselves with {ended}{self.logs()}")
+                raise ExpectationFailed(
+                    f"waiting for {what}: ended by themselves with {ended}{self.format_log_tails()}"
+                )
             if time.monotonic() > deadline:
-                raise Trouble(f"waited {timeout:g} s for {what}{self.logs()}")
-            await asyncio.sleep(ASK_SECONDS)
+                raise ExpectationFailed(f"waited {timeout:g} s for {what}{self.format_log_tails()}")
+            await asyncio.sleep(SURVEY_INTERVAL_SECONDS)

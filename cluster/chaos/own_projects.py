@@ -1,4 +1,4 @@
-"""A run in projects of its own, beside which others may work in the cluster."""
+"""Runs a chaos plan in dedicated projects, so that others can keep working in the cluster."""
 
 from __future__ import annotations
 
@@ -7,25 +7,25 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from cluster.chaos.checker.agreement import Dump
+from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import Attempt
-from cluster.chaos.checker.recording import Journal, exported
-from cluster.chaos.faults import Aborted, Injector, N
-from cluster.chaos.nodes import Nodes
+from cluster.chaos.checker.recording import HistoryJournal, fetch_node_records
+from cluster.chaos.faults import FaultInjector, N, RunAborted
+from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
-from cluster.chaos.result import Result, accepted, judge
-from cluster.chaos.run import observe, working
-from cluster.chaos.traffic import Traffic, project_names
-from cluster.runtime.together import until_one_ends
+from cluster.chaos.result import ChaosResult, judge_run, list_accepted_attempts
+from cluster.chaos.run import observe_run, run_callers
+from cluster.chaos.traffic import TrafficGenerator, list_project_names
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Key
-from swoosh.client.transport import Lost, NotSent
+from swoosh.client.transport import RequestNotSent, ResponseLost
 
 WARM_UP_SECONDS, CATCH_UP_SECONDS = 20.0, 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Experiment:
-    """A plan, the start of its projects' names, and the command that repeats it."""
+class ChaosExperiment:
+    """Holds a plan, its seed, the prefix of its projects' names, and the command that repeats it."""
 
     plan: Plan
     seed: int
@@ -34,62 +34,74 @@ class Experiment:
 
     @property
     def projects(self) -> list[str]:
-        return project_names(self.plan, self.prefix)
+        return list_project_names(self.plan, self.prefix)
 
-    async def run(self, injector: Injector[N], key: Key, network: str, stopped: asyncio.Future[object]) -> Result:
+    async def run(
+        self, injector: FaultInjector[N], key: Key, network: str, stopped: asyncio.Future[object]
+    ) -> ChaosResult:
         """Carry out the plan with an operator's key, and judge the history. ``stopped`` ends it early."""
-        cluster, journal = injector.cluster, Journal()
-        observed = await observe(
+        cluster, journal = injector.cluster, HistoryJournal()
+        observed = await observe_run(
             self.plan,
             injector,
-            callers=working(journal, Traffic(cluster, key, journal, self.plan, self.seed, self.prefix).run),
-            faults=lambda _: self._faults(injector, journal, stopped),
-            records=lambda _: _records(cluster, self.projects),
+            callers=run_callers(
+                journal, TrafficGenerator(cluster, key, journal, self.plan, self.seed, self.prefix).run
+            ),
+            faults=lambda _: self._inject_faults(injector, journal, stopped),
+            records=lambda _: _fetch_converged_records(cluster, self.projects),
             network=network,
             command=self.command,
         )
-        return judge(*observed)
+        return judge_run(*observed)
 
-    async def _faults(self, injector: Injector[N], journal: Journal, stopped: asyncio.Future[object]) -> None:
-        await until_one_ends(_until_callers_work(journal), asyncio.shield(stopped))
+    async def _inject_faults(
+        self, injector: FaultInjector[N], journal: HistoryJournal, stopped: asyncio.Future[object]
+    ) -> None:
+        await run_until_first_ends(_wait_for_first_write(journal), asyncio.shield(stopped))
         if not stopped.done():
-            await until_one_ends(injector.run(self.plan.steps), asyncio.shield(stopped))
+            await run_until_first_ends(injector.run(self.plan.steps), asyncio.shield(stopped))
         if stopped.done():
-            raise Aborted("the run was interrupted")
+            raise RunAborted("the run was interrupted")
 
 
-async def _until_callers_work(journal: Journal) -> None:
-    """Raises Aborted if the cluster accepts none of their changes, since faults would then do harm and show nothing."""
+async def _wait_for_first_write(journal: HistoryJournal) -> None:
+    """Wait until the cluster accepts a change from the callers.
+
+    Raise ``RunAborted`` if it accepts none, since faults would then do harm and prove nothing.
+    """
     deadline = time.monotonic() + WARM_UP_SECONDS
-    while not any(each.transition != "PROJECT_CREATED" for each in accepted(journal.events)):
+    while not any(each.transition != "PROJECT_CREATED" for each in list_accepted_attempts(journal.events)):
         if time.monotonic() > deadline:
             codes = sorted({each.code for each in journal.events if isinstance(each, Attempt) and each.code})
             answers = ", ".join(codes) or "no answer"
-            raise Aborted(
+            raise RunAborted(
                 f"no fault was caused, because the cluster accepts no change from this run ({answers}). "
                 "The key needs the role operator in all projects; `swoosh identity list` shows the roles"
             )
         await asyncio.sleep(0.2)
 
 
-async def _records(cluster: Nodes, projects: Sequence[str]) -> dict[str, Dump]:
-    """What each node that answers holds of these projects, once all hold the same or have had time to catch up.
+async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[str]) -> dict[str, NodeDump]:
+    """Fetch these projects' records from each responding node, once all copies are equal or have had time to catch up.
 
-    The state hashes of a cluster that serves others never come to rest, so they cannot tell that.
+    State hashes cannot show that, because they keep changing in a cluster that serves other clients.
     """
     deadline = time.monotonic() + CATCH_UP_SECONDS
     while True:
         answering = (await cluster.survey()).reports.keys() & cluster.nodes.keys()
         try:
-            dumps: dict[str, Dump] = {
-                node: await exported(cluster.nodes[node], 0, projects, cluster.token) for node in sorted(answering)
+            dumps: dict[str, NodeDump] = {
+                node: await fetch_node_records(cluster.nodes[node], 0, projects, cluster.token)
+                for node in sorted(answering)
             }
             if not dumps:
                 raise ValueError("no node answers")
             first, *others = dumps.values()
             if all(each == first for each in others) or time.monotonic() > deadline:
                 return dumps
-        except (Lost, NotSent, ValueError) as error:
+        except (ResponseLost, RequestNotSent, ValueError) as error:
             if time.monotonic() > deadline:
-                raise Aborted(f"the nodes' records cannot be read, so the history was not checked: {error}") from None
+                raise RunAborted(
+                    f"the nodes' records cannot be read, so the history was not checked: {error}"
+                ) from None
         await asyncio.sleep(1)

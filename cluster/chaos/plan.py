@@ -17,8 +17,8 @@ from cluster.runtime.exits import ExitCode
 from swoosh import text
 
 
-class Do(StrEnum):
-    """The fault that a step causes."""
+class FaultKind(StrEnum):
+    """Lists the faults that a step can cause."""
 
     KILL = "kill"
     STOP = "stop"
@@ -56,8 +56,8 @@ class Do(StrEnum):
     DENY_LICENSE = "deny-license"
 
 
-class To(StrEnum):
-    """The affected nodes, chosen when the step begins."""
+class FaultTarget(StrEnum):
+    """Says which nodes a fault affects. They are chosen when the step begins."""
 
     ANY = "any"
     LEADER = "leader"
@@ -65,11 +65,11 @@ class To(StrEnum):
     MAJORITY = "majority"
     ALL = "all"
     IN_TURN = "in turn"
-    """Another node in each repetition of the step."""
+    """Chooses a different node in each repetition of the step."""
 
 
-class File(StrEnum):
-    """A class of files that a bit can flip in."""
+class StoreFileKind(StrEnum):
+    """Lists the kinds of file in which a fault can flip a bit."""
 
     SST = "sst"
     WAL = "wal"
@@ -78,47 +78,49 @@ class File(StrEnum):
     WITNESS = "witness"
 
 
-CUTS = frozenset({Do.ISOLATE, Do.MUTE, Do.DEAFEN, Do.HALVE, Do.BRIDGE})
-"""Faults that stop all traffic on some links."""
-LINKS = CUTS | {Do.FLAP, Do.SLOW}
-"""Faults that need links of our own between the nodes."""
-MOUNTED = frozenset({Do.POWER_CUT, Do.FILL, Do.READ_ONLY})
-"""Faults that need a separate file system for each node."""
-LEAVES_DAMAGE = frozenset({Do.FLIP, Do.CUT_TAIL, Do.WIPE, Do.ROLL_BACK, Do.SWAP, Do.REPLACE})
-"""Faults after which a node can only return as a new member of the group."""
+PARTITION_FAULTS = frozenset({FaultKind.ISOLATE, FaultKind.MUTE, FaultKind.DEAFEN, FaultKind.HALVE, FaultKind.BRIDGE})
+"""These faults stop all traffic on some links."""
+NETWORK_FAULTS = PARTITION_FAULTS | {FaultKind.FLAP, FaultKind.SLOW}
+"""These faults need links between the nodes that the run controls."""
+FILE_SYSTEM_FAULTS = frozenset({FaultKind.POWER_CUT, FaultKind.FILL, FaultKind.READ_ONLY})
+"""These faults need a separate file system for each node."""
+DESTRUCTIVE_FAULTS = frozenset(
+    {FaultKind.FLIP, FaultKind.CUT_TAIL, FaultKind.WIPE, FaultKind.ROLL_BACK, FaultKind.SWAP, FaultKind.REPLACE}
+)
+"""After these faults, a node can only return as a new member of the cluster."""
 
-EXIT_CODES = (*ExitCode.__members__, *({"ROLLED_BACK"} - set(ExitCode.__members__)))
-"""Allowed exit codes. A build that does not notice a rolled-back disk fails the plan that tests this."""
+ALLOWED_EXIT_CODES = (*ExitCode.__members__, *({"ROLLED_BACK"} - set(ExitCode.__members__)))
+"""A plan may name these exit codes. A build that does not notice a rolled-back disk fails the plan that tests this."""
 
 
-class _Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"hold": "for"}):
+class _PlanStruct(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"hold": "for"}):
     pass
 
 
-class Step(_Document, frozen=True, kw_only=True):
-    """One fault, repeated ``times`` times.
+class FaultStep(_PlanStruct, frozen=True, kw_only=True):
+    """Describes one fault, which is repeated ``times`` times.
 
     Attributes:
-        after: seconds to wait before it.
-        hold: seconds until it is repaired; written ``for`` in the plan.
-        settle: wait until every node is ready again before the next.
-        ends_with: the node must end by itself, with one of these exit codes.
-        file: the class of files in which a bit flips or the end is cut off.
-        offset_ms: by how much a clock jumps.
-        days: how long a certificate is still valid; it has expired if this is negative.
-        place: where in its code a node dies, as in ``SWOOSH_FAILPOINT``.
-        rate_kbit, delay_ms: how slow a link becomes; a slow disk adds ``delay_ms`` to each sync.
-        period: seconds a flapping link is up, and then down.
+        after: The run waits this many seconds before the fault.
+        hold: The fault is repaired after this many seconds. A plan calls this ``for``.
+        settle: The run waits until every node is ready again before the next fault.
+        ends_with: The node must exit by itself, with one of these exit codes.
+        file: A bit flips, or the end is cut off, in this kind of file.
+        offset_ms: A clock jumps by this amount.
+        days: A certificate is valid for this many more days. It has expired if this is negative.
+        place: A node dies at this place in its code, as in ``SWOOSH_FAILPOINT``.
+        rate_kbit, delay_ms: A slow link has this rate and delay. A slow disk adds ``delay_ms`` to each sync.
+        period: A flapping link is up, and then down, for this many seconds.
     """
 
-    do: Do
-    to: To = To.ANY
+    do: FaultKind
+    to: FaultTarget = FaultTarget.ANY
     after: float = 4.0
     hold: float = 3.0
     times: int = 1
     settle: bool = True
     ends_with: tuple[str, ...] = ()
-    file: File = File.WAL
+    file: StoreFileKind = StoreFileKind.WAL
     offset_ms: int = 0
     days: int = 20
     place: str = "applied:20"
@@ -127,13 +129,13 @@ class Step(_Document, frozen=True, kw_only=True):
     period: float = 0.5
 
 
-class Minimum(_Document, frozen=True, kw_only=True):
-    """The least traffic that proves anything.
+class MinimumTraffic(_PlanStruct, frozen=True, kw_only=True):
+    """Sets the least traffic that a run needs to prove anything.
 
     Attributes:
-        per_second: acknowledgements before the first fault.
-        nodes: how many acknowledged something.
-        effects: how often each kind of fault had an effect.
+        per_second: Sets the rate of acknowledgements before the first fault.
+        nodes: Sets how many nodes must acknowledge a proposal.
+        effects: Sets how often each kind of fault must have an effect.
     """
 
     per_second: float = 5.0
@@ -144,22 +146,22 @@ class Minimum(_Document, frozen=True, kw_only=True):
     effects: int = 1
 
 
-class Plan(_Document, frozen=True, kw_only=True):
-    """A whole run.
+class Plan(_PlanStruct, frozen=True, kw_only=True):
+    """Describes a whole chaos run.
 
     Attributes:
-        why: what must hold, in a sentence.
-        callers: how many use the SDK, each on a project of its own, and expect to be answered.
-        crowd: how many others also propose too early, on old states or without permission.
-        pause: seconds that each caller rests after an answer.
-        proposals: the run goes on until the crowd has sent so many.
-        answered: every call must be answered, however long that takes.
-        recovered_within: the longest time, in seconds, from the last repair to the next acknowledgement.
-        disk_mb: size of a node's own file system, where it has one.
+        why: Says in one sentence what must hold.
+        callers: This many callers use the SDK, each on its own project, and expect responses.
+        crowd: This many other callers also propose too early, on old states or without permission.
+        pause: Each caller waits this many seconds after a response.
+        proposals: The run continues until the crowd has sent this many proposals.
+        answered: Every call must get a response, however long that takes.
+        recovered_within: At most this many seconds may pass from the last repair to the next acknowledgement.
+        disk_mb: Sets the size of a node's own file system, if it has one.
     """
 
     why: str = "Nothing that was acknowledged is lost, and all answers fit one order of events."
-    steps: tuple[Step, ...]
+    steps: tuple[FaultStep, ...]
     name: str = ""
     nodes: int = 3
     callers: int = 8
@@ -169,58 +171,69 @@ class Plan(_Document, frozen=True, kw_only=True):
     answered: bool = False
     disk_mb: int = 256
     recovered_within: float = 10.0
-    minimum: Minimum = Minimum()
+    minimum: MinimumTraffic = MinimumTraffic()
 
     @property
-    def faults(self) -> frozenset[Do]:
-        """What its steps do, and nodes must be prepared for."""
+    def fault_kinds(self) -> frozenset[FaultKind]:
+        """Return the kinds of fault that the steps cause, for which the nodes must be prepared."""
         return frozenset(step.do for step in self.steps)
 
 
-def default_plan(possible: Collection[Do]) -> Plan:
-    """The leader suffers each of the usual faults that can be caused, under a load that leaves room for others."""
-    usual = [do for do in (Do.KILL, Do.STOP, Do.PAUSE, Do.ISOLATE) if do in possible] or sorted(possible)
-    return Plan(name="chaos", callers=6, pause=0.05, steps=tuple(Step(do=do, to=To.LEADER, hold=5.0) for do in usual))
+def build_default_plan(possible: Collection[FaultKind]) -> Plan:
+    """Build a plan that applies each possible common fault to the leader, under a load that leaves room for other
+    clients.
+    """
+    usual = [
+        do for do in (FaultKind.KILL, FaultKind.STOP, FaultKind.PAUSE, FaultKind.ISOLATE) if do in possible
+    ] or sorted(possible)
+    return Plan(
+        name="chaos",
+        callers=6,
+        pause=0.05,
+        steps=tuple(FaultStep(do=do, to=FaultTarget.LEADER, hold=5.0) for do in usual),
+    )
 
 
-class BadPlan(Exception):
-    """Not a plan. The text says where and why."""
+class InvalidChaosPlan(Exception):
+    """Signals an invalid plan. The message says where the problem is and what it is."""
 
 
-def read(path: Path) -> Plan:
-    """The plan in a YAML or JSON file.
+def read_chaos_plan(path: Path) -> Plan:
+    """Read a plan from a YAML or JSON file.
 
     Raises:
-        BadPlan: it cannot be read, or is not a plan.
+        InvalidChaosPlan: The file cannot be read, or is not a valid plan.
     """
     try:
-        found = msgspec.convert(yaml.SafeLoader(text.decode(path.read_bytes())).get_single_data(), Plan)
+        parsed = msgspec.convert(yaml.SafeLoader(text.decode_text_file(path.read_bytes())).get_single_data(), Plan)
     except (OSError, ValueError, yaml.YAMLError, msgspec.ValidationError) as error:
-        raise BadPlan(f"{path}: {error}") from None
-    faults = list(_contradictions(found))
-    if faults:
-        raise BadPlan(f"{path}: {'; '.join(faults)}")
-    return msgspec.structs.replace(found, name=path.stem)
+        raise InvalidChaosPlan(f"{path}: {error}") from None
+    problems = list(_find_plan_problems(parsed))
+    if problems:
+        raise InvalidChaosPlan(f"{path}: {'; '.join(problems)}")
+    return msgspec.structs.replace(parsed, name=path.stem)
 
 
-def _contradictions(plan: Plan) -> list[str]:
-    wrong = []
+def _find_plan_problems(plan: Plan) -> list[str]:
+    problems = []
     if not plan.steps:
-        wrong.append("a plan without steps")
+        problems.append("a plan without steps")
     if plan.nodes not in (3, 5):
-        wrong.append("nodes is 3 or 5, since a single node serves nobody during a fault")
+        problems.append("nodes is 3 or 5, since a single node serves nobody during a fault")
     if plan.callers < 0 or plan.pause < 0:
-        wrong.append("callers and pause are not negative")
+        problems.append("callers and pause are not negative")
     for number, step in enumerate(plan.steps, start=1):
-        unknown = set(step.ends_with) - set(EXIT_CODES)
+        unknown = set(step.ends_with) - set(ALLOWED_EXIT_CODES)
         if unknown:
-            wrong.append(f"step {number}: no exit code {', '.join(sorted(unknown))}; there are {', '.join(EXIT_CODES)}")
+            problems.append(
+                f"step {number}: no exit code {', '.join(sorted(unknown))}; there are {', '.join(ALLOWED_EXIT_CODES)}"
+            )
         if min(step.after, step.hold, step.period) < 0 or step.times < 1:
-            wrong.append(f"step {number}: times are not negative, and a step happens at least once")
-        if step.do is Do.CLOCK and not step.offset_ms:
-            wrong.append(f"step {number}: a clock jumps by offset_ms")
-        if step.do in LEAVES_DAMAGE and step.to in (To.ALL, To.MAJORITY):
-            wrong.append(f"step {number}: {step.do} of more than one node of three loses data, and rightly so")
-        if step.do in (Do.BRIDGE, Do.HALVE) and plan.nodes < 3:
-            wrong.append(f"step {number}: {step.do} needs three nodes")
-    return wrong
+            problems.append(f"step {number}: times are not negative, and a step happens at least once")
+        if step.do is FaultKind.CLOCK and not step.offset_ms:
+            problems.append(f"step {number}: a clock jumps by offset_ms")
+        if step.do in DESTRUCTIVE_FAULTS and step.to in (FaultTarget.ALL, FaultTarget.MAJORITY):
+            problems.append(f"step {number}: {step.do} of more than one node of three loses data, and rightly so")
+        if step.do in (FaultKind.BRIDGE, FaultKind.HALVE) and plan.nodes < 3:
+            problems.append(f"step {number}: {step.do} needs three nodes")
+    return problems

@@ -1,4 +1,4 @@
-"""Processes on this machine that can be killed and started again, and free ports for them."""
+"""Runs local processes that can be killed and restarted, and finds free ports for them."""
 
 from __future__ import annotations
 
@@ -16,74 +16,90 @@ from typing import Any
 
 from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.runtime.children import PACKAGES, BlockingProcess, ChildProcess, ProcessGroup, Stream, swoosh_command
-from cluster.runtime.watchdog import killing
+from cluster.runtime.children import (
+    PACKAGE_ROOT,
+    BlockingProcess,
+    ChildProcess,
+    ProcessGroup,
+    StdioTarget,
+    build_swoosh_command,
+)
+from cluster.runtime.watchdog import kill_child_if_parent_dies
 
-SWOOSH = swoosh_command()
-COMMAND_SECONDS = 180.0
-"""How long a command may take. A snapshot may have to wait for a minute, and then for its check."""
+SWOOSH_COMMAND = build_swoosh_command()
+COMMAND_TIMEOUT_SECONDS = 180.0
+"""A command may take this long. A snapshot may have to wait for a minute, and then for its check."""
 LOOPBACK = "127.0.0.1"
 START_SECONDS, END_SECONDS = 30.0, 60.0
-LOOK_SECONDS = 0.02
+POLL_INTERVAL_SECONDS = 0.02
 BASE_PORTS = [base for base in range(20_000, FIRST_WORKSPACE_PORT, 10) if base // PEER_PORT_OFFSET % 2 == 0]
-"""Each stands for the ten ports after it. Every other hundred is left out for their peer ports."""
-MAX_RESERVATIONS = 24
-_reservations: list[int] = []
+"""Each base port stands for the ten ports after it. Every other block of a hundred ports is left free for peer
+ports.
+"""
+MAX_PORT_RESERVATIONS = 24
+_port_reservations: list[int] = []
 
 
-class Trouble(Exception):
-    """What should have happened did not, or not in time. The text ends with the last log lines of who did not do it."""
+class ExpectationFailed(Exception):
+    """Signals that an expected event did not happen, or not in time.
+
+    The message ends with the log of the process concerned.
+    """
 
 
-class Unfit(Exception):
-    """This machine cannot do that; the text says what it lacks."""
+class UnsupportedOnMachine(Exception):
+    """Signals that this machine cannot do something. The message says what the machine lacks."""
 
 
 def swoosh(
     *words: object,
-    timeout: float = COMMAND_SECONDS,
+    timeout: float = COMMAND_TIMEOUT_SECONDS,
     answer: str = "",
     cwd: Path | None = None,
-    version: Path = PACKAGES,
+    version: Path = PACKAGE_ROOT,
     **variables: str,
 ) -> subprocess.CompletedProcess[str]:
-    """Run a ``swoosh`` command to its end, as an operator would. ``answer`` is typed when it asks.
+    """Run a ``swoosh`` command until it exits, as an operator would. ``answer`` is sent to its standard input.
 
-    ``version`` is the folder of the version that runs.
+    ``version`` is the folder of the SWOOSH version to run.
     """
     done = ChildProcess(
-        swoosh_command(*map(str, words), packages=version),
+        build_swoosh_command(*map(str, words), packages=version),
         folder=cwd,
         environment=os.environ | variables,
-        stdin=Stream.PIPE,
-        stdout=Stream.PIPE,
-        stderr=Stream.PIPE,
+        stdin=StdioTarget.PIPE,
+        stdout=StdioTarget.PIPE,
+        stderr=StdioTarget.PIPE,
         group=ProcessGroup.INHERITED,
     ).run_blocking(answer.encode(), seconds=timeout)
     return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode(), done.stderr.decode())
 
 
-def ordered(*words: object, **how: Any) -> str:
-    """What a ``swoosh`` command prints; ``how`` as for `swoosh`.
+def run_swoosh_checked(*words: object, **how: Any) -> str:
+    """Run a ``swoosh`` command, and return its standard output. ``how`` is passed to the function ``swoosh``.
 
     Raises:
-        Trouble: it failed, or did not end.
+        ExpectationFailed: The command failed or timed out.
     """
     try:
         done = swoosh(*words, **how)
     except subprocess.TimeoutExpired as error:
-        raise Trouble(f"swoosh {' '.join(map(str, words[:2]))} did not end within {error.timeout:.0f} s") from None
+        raise ExpectationFailed(
+            f"swoosh {' '.join(map(str, words[:2]))} did not end within {error.timeout:.0f} s"
+        ) from None
     if done.returncode:
-        raise Trouble(f"swoosh {' '.join(map(str, words[:2]))}: {done.stdout}{done.stderr}")
+        raise ExpectationFailed(f"swoosh {' '.join(map(str, words[:2]))}: {done.stdout}{done.stderr}")
     return done.stdout
 
 
-class Program:
-    """A command in a terminal of its own. Without a ``log`` it writes to ours. It listens on ``ports``, if any.
+class BackgroundProgram:
+    """Runs a command in its own terminal session.
 
-    Linux shares the processors equally among terminals, whatever the priorities in them. So one that is not ``apart``
-    stays in ours, where its background work gives way to the other programs. One that ``has_watchdog`` is killed if
-    this process dies.
+    Without a ``log``, it shares this process's output. It listens on ``ports``, if any.
+
+    Linux shares the processors equally among sessions, regardless of the priorities in them. So a program with
+    ``apart`` false stays in this session, where its background work yields to the other programs. A program with
+    ``has_watchdog`` is killed if this process dies.
     """
 
     def __init__(
@@ -104,144 +120,147 @@ class Program:
         self._process: BlockingProcess | None = None
 
     def start(self, **variables: str) -> None:
-        """Return once it accepts connections, if it should.
+        """Start the program, and wait until it accepts connections on its ports, if it has any.
 
         Raises:
-            Trouble: it does not.
+            ExpectationFailed: It exited, or did not accept connections in time.
         """
-        told = os.environ | self._variables | variables
-        watchdog = self._watching.enter_context(killing()) if self._has_watchdog else None
-        with self.log.open("ab") if self.log else nullcontext(Stream.INHERITED) as output:
+        environment = os.environ | self._variables | variables
+        watchdog = self._watching.enter_context(kill_child_if_parent_dies()) if self._has_watchdog else None
+        with self.log.open("ab") if self.log else nullcontext(StdioTarget.INHERITED) as output:
             self._process = ChildProcess(
                 self.command,
                 folder=self._cwd,
-                environment=told,
+                environment=environment,
                 stdout=output,
                 stderr=output,
                 group=ProcessGroup.OWN_SESSION if self._apart else ProcessGroup.OWN_GROUP,
             ).start_blocking()
         if watchdog:
-            watchdog.watch(self._process.pid)
+            watchdog.watch_child(self._process.pid)
         deadline = time.monotonic() + START_SECONDS
-        while not all(map(answers, self._addresses)):
+        while not all(map(is_listening, self._addresses)):
             if self.exit_code is not None or time.monotonic() > deadline:
-                raise Trouble(f"{self.command[0]} did not start: {self.said()[-2000:]}")
-            time.sleep(LOOK_SECONDS)
+                raise ExpectationFailed(f"{self.command[0]} did not start: {self.read_log()[-2000:]}")
+            time.sleep(POLL_INTERVAL_SECONDS)
 
     @property
     def pid(self) -> int:
-        """Its process id, also after its end."""
+        """Return the process id, even after the program has exited."""
         assert self._process is not None, "it was never started"
         return self._process.pid
 
     @property
     def exit_code(self) -> int | None:
-        """None while it runs."""
+        """Return the exit code, or None while the program runs."""
         return None if self._process is None else self._process.poll()
 
-    def send(self, how: signal.Signals) -> None:
-        """Send a signal to the program, and not to what it started."""
+    def send_signal(self, how: signal.Signals) -> None:
+        """Send a signal to the program, but not to its child processes."""
         assert self._process is not None, "it was never started"
         self._process.send_signal(how)
 
-    def end(self, how: signal.Signals = signal.SIGTERM) -> int:
-        """End it with this signal, and return its exit code.
+    def signal_and_wait(self, how: signal.Signals = signal.SIGTERM) -> int:
+        """End the program with this signal, and return its exit code.
 
         Raises:
-            subprocess.TimeoutExpired: it did not end.
+            subprocess.TimeoutExpired: The program did not exit.
         """
-        self.send(how)
+        self.send_signal(how)
         return self.wait()
 
     def wait(self, seconds: float = END_SECONDS) -> int:
-        """Wait until it ends by itself, and return its exit code."""
+        """Wait until the program exits by itself, and return its exit code."""
         assert self._process is not None, "it was never started"
         code = self._process.wait(seconds)
         self._watching.close()
         return code
 
     def interrupt(self) -> int:
-        """Press Ctrl-C in its terminal, and return its exit code."""
+        """Interrupt the program as Ctrl-C would, and return its exit code."""
         with suppress(ProcessLookupError):
             os.killpg(self.pid, signal.SIGCONT)
             os.killpg(self.pid, signal.SIGINT)
         return self.wait()
 
     def stop(self) -> None:
-        """Press Ctrl-C, and then kill whatever has not ended in time."""
+        """Interrupt the program as Ctrl-C would, and then kill any of its processes that have not exited in time."""
         with suppress(subprocess.TimeoutExpired):
             self.interrupt()
         self.close()
 
     def close(self) -> None:
-        """Kill it with all that it started."""
+        """Kill the program and all processes that it started."""
         if self._process is not None:
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.wait()
         self._watching.close()
 
-    def until_said(self, pattern: str, seconds: float = 90.0) -> None:
-        """Wait until its log has this.
+    def wait_for_log_pattern(self, pattern: str, seconds: float = 90.0) -> None:
+        """Wait until the program's log matches the pattern.
 
         Raises:
-            Trouble: it has not in time, or the program has ended.
+            ExpectationFailed: The wait timed out, or the program has exited.
         """
         deadline = time.monotonic() + seconds
-        while not re.search(pattern, self.said()):
+        while not re.search(pattern, self.read_log()):
             if self.exit_code is not None or time.monotonic() > deadline:
-                raise Trouble(f"never said {pattern}, but:\n{self.said()[-4000:]}")
-            time.sleep(LOOK_SECONDS)
+                raise ExpectationFailed(f"never said {pattern}, but:\n{self.read_log()[-4000:]}")
+            time.sleep(POLL_INTERVAL_SECONDS)
 
-    def said(self) -> str:
-        """Its log."""
+    def read_log(self) -> str:
+        """Read the program's log."""
         return self.log.read_text(errors="replace") if self.log and self.log.exists() else ""
 
 
-def answers(address: tuple[str, int]) -> bool:
-    """Whether something listens there."""
+def is_listening(address: tuple[str, int]) -> bool:
+    """Return whether the address accepts connections."""
     with socket.socket() as probe:
         return probe.connect_ex(address) == 0
 
 
-def free_port() -> int:
-    """A loopback port that is free right now."""
-    return free_ports(1)[0]
+def find_free_port() -> int:
+    """Find a loopback port that is free right now."""
+    return find_free_ports(1)[0]
 
 
-def free_ports(count: int) -> list[int]:
-    """Different ones, of those that the system gives to nobody by itself."""
-    base = free_base_port(count)
+def find_free_ports(count: int) -> list[int]:
+    """Find distinct free ports, outside the range that the system assigns automatically."""
+    base = find_free_base_port(count)
     return list(range(base + 1, base + 1 + count))
 
 
-def free_base_port(nodes: int) -> int:
-    """A base port such that every port ``swoosh init`` derives from it is free on loopback.
+def find_free_base_port(nodes: int) -> int:
+    """Find a base port for which all ports that ``swoosh init`` derives from it are free on loopback.
 
-    No other process gets the same one, even before a node listens on its ports or while that node is down.
+    No other process gets the same base port, even before a node listens on its ports or while that node is down.
     """
     for base in random.sample(BASE_PORTS, len(BASE_PORTS)):
         ports = [base + number + offset for number in range(1, nodes + 1) for offset in (0, PEER_PORT_OFFSET)]
-        if all(map(is_free, ports)) and _reserve(base):
+        if all(map(is_port_free, ports)) and _reserve_base_port(base):
             return base
-    raise Trouble("no free ports on loopback")
+    raise ExpectationFailed("no free ports on loopback")
 
 
-def _reserve(base: int) -> bool:
-    """Bind the UDP port of that number, as a lock. The oldest reservations end, so that long runs leave some."""
+def _reserve_base_port(base: int) -> bool:
+    """Bind the UDP port with this number as a lock.
+
+    Release the oldest reservations, so that long runs leave some ports free.
+    """
     with socket.socket(type=socket.SOCK_DGRAM) as reservation:
         try:
             reservation.bind((LOOPBACK, base))
         except OSError:
             return False
-        _reservations.append(reservation.detach())
-    if len(_reservations) > MAX_RESERVATIONS:
-        os.close(_reservations.pop(0))
+        _port_reservations.append(reservation.detach())
+    if len(_port_reservations) > MAX_PORT_RESERVATIONS:
+        os.close(_port_reservations.pop(0))
     return True
 
 
-def is_free(port: int) -> bool:
-    """Whether a loopback port is free right now."""
+def is_port_free(port: int) -> bool:
+    """Return whether a loopback port is free right now."""
     with socket.socket() as probe:
         try:
             probe.bind((LOOPBACK, port))

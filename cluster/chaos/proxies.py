@@ -1,4 +1,7 @@
-"""Links between local nodes that can be cut and slowed without root. Data on a cut link stays in the proxy's socket."""
+"""Provides links between local nodes that can be cut and slowed without root.
+
+Data on a cut link stays in the proxy's socket.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +13,12 @@ from pathlib import Path
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import LOOPBACK
 from cluster.network.closing import close_port
-from cluster.network.node_list import SUMMARY, NodeList
+from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 
-CHUNK = 64 * 1024
-_Link = tuple[str, str]
-"""The sending and the receiving node."""
-_Accepted = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
+READ_CHUNK_BYTES = 64 * 1024
+_DirectedLink = tuple[str, str]
+"""Names the sending node and the receiving node."""
+_ConnectionHandler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
 
 def replace_addresses(path: Path, addresses: dict[str, str]) -> None:
@@ -26,17 +29,17 @@ def replace_addresses(path: Path, addresses: dict[str, str]) -> None:
     path.write_text(text, "utf-8")
 
 
-def addresses_of(directory: Path) -> dict[str, tuple[str, str]]:
-    """{node: (http, peer)} as ``host:port``."""
-    nodes = NodeList.read(directory / SUMMARY).nodes
+def read_node_addresses(directory: Path) -> dict[str, tuple[str, str]]:
+    """Read each node's HTTP address and peer address, both as ``host:port``."""
+    nodes = NodeList.read(directory / NODE_LIST_FILE_NAME).nodes
     return {node.id: (node.http.removeprefix("http://"), node.peer) for node in nodes}
 
 
-class Proxies:
-    """One loopback proxy for each ordered pair of nodes: A reaches B at an address that only A uses.
+class LinkProxies:
+    """Runs one loopback proxy for each ordered pair of nodes, so that A reaches B at an address that only A uses.
 
-    Members may use one connection for both directions, so a directed link is one direction of the data, whichever node
-    opened the connection.
+    Members may use one connection for both directions. So a directed link is one direction of the data, regardless of
+    which node opened the connection.
     """
 
     host = LOOPBACK
@@ -44,31 +47,34 @@ class Proxies:
     def __init__(self) -> None:
         self._servers: list[asyncio.Server] = []
         self._targets: dict[str, str] = {}
-        self._passable: dict[_Link, asyncio.Event] = {}
+        self._passable: dict[_DirectedLink, asyncio.Event] = {}
         self._delay: dict[str, tuple[float, float]] = {}
         self._carrying: set[asyncio.Task[None]] = set()
         self._is_closed = False
 
     def attach(self, cluster: LiveCluster) -> LiveCluster:
-        """Addresses of the proxies are written by ``open``, which knows their ports."""
+        """Remember the cluster's peer addresses.
+
+        ``open`` writes the proxies' addresses later, once it knows their ports.
+        """
         self._directory = cluster.directory
-        self._targets = {node: peer for node, (_, peer) in addresses_of(cluster.directory).items()}
+        self._targets = {node: peer for node, (_, peer) in read_node_addresses(cluster.directory).items()}
         return cluster
 
     async def open(self) -> None:
-        for source, target in self._links():
+        for source, target in self._iter_links():
             self._passable[source, target] = asyncio.Event()
             self._passable[source, target].set()
         for source in self._targets:
-            told = {}
+            proxy_addresses = {}
             for target in self._targets:
                 if target != source:
-                    server = await asyncio.start_server(self._serve(source, target), "127.0.0.1", 0)
+                    server = await asyncio.start_server(self._make_connection_handler(source, target), "127.0.0.1", 0)
                     self._servers.append(server)
-                    told[self._targets[target]] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            replace_addresses(self._directory / source / "swoosh.toml", told)
+                    proxy_addresses[self._targets[target]] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            replace_addresses(self._directory / source / "swoosh.toml", proxy_addresses)
 
-    def _links(self) -> Iterator[_Link]:
+    def _iter_links(self) -> Iterator[_DirectedLink]:
         return ((a, b) for a in self._targets for b in self._targets if a != b)
 
     def cut(self, source: str, target: str) -> None:
@@ -91,7 +97,7 @@ class Proxies:
             task.cancel()
         await asyncio.gather(*self._carrying, return_exceptions=True)
 
-    def _serve(self, dialler: str, listener: str) -> _Accepted:
+    def _make_connection_handler(self, dialler: str, listener: str) -> _ConnectionHandler:
         def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             """No coroutine: one that is cancelled before it starts would leave the connection open."""
             if self._is_closed:  # a connection may arrive while its server closes
@@ -102,13 +108,13 @@ class Proxies:
                 self._carrying.discard(task)
                 writer.close()
 
-            task = asyncio.create_task(self._connect(dialler, listener, reader, writer))
+            task = asyncio.create_task(self._proxy_connection(dialler, listener, reader, writer))
             self._carrying.add(task)
             task.add_done_callback(end)
 
         return accepted
 
-    async def _connect(
+    async def _proxy_connection(
         self, dialler: str, listener: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         host, _, port = self._targets[listener].rpartition(":")
@@ -117,8 +123,8 @@ class Proxies:
         except OSError:
             return
         ways = [
-            asyncio.create_task(self._carry(dialler, listener, reader, onward_writer)),
-            asyncio.create_task(self._carry(listener, dialler, onward_reader, writer)),
+            asyncio.create_task(self._forward_data(dialler, listener, reader, onward_writer)),
+            asyncio.create_task(self._forward_data(listener, dialler, onward_reader, writer)),
         ]
         try:
             await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
@@ -128,13 +134,13 @@ class Proxies:
             await asyncio.gather(*ways, return_exceptions=True)
             onward_writer.close()
 
-    async def _carry(
+    async def _forward_data(
         self, source: str, target: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Carry one direction of a connection until it ends. A cut link does not pass on the end either."""
+        """Forward one direction of a connection until it closes. A cut link also holds back the end of the stream."""
         with suppress(OSError):
             while True:
-                data = await reader.read(CHUNK)
+                data = await reader.read(READ_CHUNK_BYTES)
                 await self._passable[source, target].wait()
                 if not data:
                     return

@@ -1,4 +1,4 @@
-"""A run as one HTML page that needs nothing else: verdict, counts, a picture of what happened when, distributions."""
+"""Renders a run as one self-contained HTML page, with the verdict, counts, a timeline and distributions."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count, pairwise
 from textwrap import indent
 
-from cluster.chaos.result import Ending, Result, Sample, percentiles
+from cluster.chaos.result import ChaosResult, RoleSample, RunVerdict, compute_percentiles
 
 WIDTH, LABEL, LANE, BAR, CURVE = 960, 90, 34, 10, 90
-COLOURS = {"leader": "#2a7", "follower": "#9cb", "candidate": "#fb4", "cold": "#bbb", "silent": "#eee"}
-FAULT = "#c33"
-NAMED_FAULTS_MAX = 20
-"""The names of more faults would cover each other. Pointing at a bar still shows its name."""
-MARKS_MAX = 16
-ENDINGS = {
-    Ending.HELD: ("held", "#2a7", "Nothing that was promised was broken."),
-    Ending.VIOLATED: ("violated", "#c33", "A promise was broken:"),
-    Ending.INVALID: ("invalid", "#e90", "The run proves nothing:"),
+ROLE_COLOURS = {"leader": "#2a7", "follower": "#9cb", "candidate": "#fb4", "cold": "#bbb", "silent": "#eee"}
+FAULT_COLOUR = "#c33"
+MAX_LABELLED_FAULTS = 20
+"""With more faults, their labels would overlap. Hovering over a bar still shows its name."""
+MAX_AXIS_TICKS = 16
+VERDICT_STYLES = {
+    RunVerdict.HELD: ("held", "#2a7", "Nothing that was promised was broken."),
+    RunVerdict.VIOLATED: ("violated", "#c33", "A promise was broken:"),
+    RunVerdict.INVALID: ("invalid", "#e90", "The run proves nothing:"),
 }
-STYLE = """
+REPORT_CSS = """
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 1000px; margin: 2em auto; padding: 0 1em; color: #222 }
 h1 { font-size: 1.4em } h2 { font-size: 1.1em; margin-top: 2em } table { border-collapse: collapse }
 td, th { padding: .15em 1em .15em 0; text-align: left; vertical-align: top } td.n { text-align: right }
@@ -30,10 +30,10 @@ svg text { font: 11px system-ui, sans-serif; fill: #444 } svg { display: block; 
 """
 
 
-def lines(result: Result) -> Iterator[str]:
-    """The verdict and the main figures, for a terminal."""
-    name, _, says = ENDINGS[result.ending]
-    yield f"Verdict:  {name}. {says}"
+def format_terminal_summary(result: ChaosResult) -> Iterator[str]:
+    """Yield the verdict and the main figures as lines for a terminal."""
+    name, _, explanation = VERDICT_STYLES[result.verdict]
+    yield f"Verdict:  {name}. {explanation}"
     reasons = (*result.wrong, *result.thin, *(f"skipped: {why}" for why in result.skipped))
     yield from (indent(reason, "  ") for reason in reasons)
     counts = Counter(result.counts)
@@ -41,39 +41,45 @@ def lines(result: Result) -> Iterator[str]:
         f"Checked:  {counts['acknowledged']:,} acknowledged writes, {counts['unknown']:,} with an unknown outcome, "
         f"{counts['reads']:,} reads"
     )
-    if marks := percentiles([1000 * each for each in result.latencies]):
+    if marks := compute_percentiles([1000 * each for each in result.latencies]):
         yield f"Latency:  median {marks[50]:,.0f} ms, 99th percentile {marks[99]:,.0f} ms, worst {marks[100]:,.0f} ms"
     if gaps := [gap for gap in result.gaps if gap is not None]:
-        yield f"Faults:   {len(result.faults)}; after one began, the next write took at most {_seconds(max(gaps))}"
+        yield (
+            f"Faults:   {len(result.faults)}; after one began, the next write took at most {_format_seconds(max(gaps))}"
+        )
 
 
-def page(result: Result, pictures: str = "", more: str = "") -> str:
-    """The whole document. ``pictures`` is HTML that goes below the first picture, ``more`` at the end."""
-    name, colour, says = ENDINGS[result.ending]
+def render_html_report(result: ChaosResult, pictures: str = "", more: str = "") -> str:
+    """Render the whole page.
+
+    ``pictures`` is HTML that goes below the timeline, and ``more`` is HTML that goes at the end.
+    """
+    name, colour, explanation = VERDICT_STYLES[result.verdict]
     parts = [
-        f"<!doctype html><meta charset=utf-8><title>{_e(result.plan.name)}: {name}</title><style>{STYLE}</style>",
-        f'<h1>{_e(result.plan.name)} <span class=verdict style="background:{colour}">{name}</span></h1>',
-        f"<p>What must hold: {_e(result.plan.why)}</p><p>{says}</p>",
-        _items([*result.wrong, *result.thin]),
+        f"<!doctype html><meta charset=utf-8><title>{_escape(result.plan.name)}: "
+        f"{name}</title><style>{REPORT_CSS}</style>",
+        f'<h1>{_escape(result.plan.name)} <span class=verdict style="background:{colour}">{name}</span></h1>',
+        f"<p>What must hold: {_escape(result.plan.why)}</p><p>{explanation}</p>",
+        _render_bullet_list([*result.wrong, *result.thin]),
         "<h2>Timeline</h2>",
-        timeline(result),
+        render_timeline(result),
         pictures,
         "<h2>Faults</h2>",
-        _faults(result),
-        _items([f"skipped: {reason}" for reason in result.skipped]),
+        _render_fault_table(result),
+        _render_bullet_list([f"skipped: {reason}" for reason in result.skipped]),
         "<h2>What callers were told</h2>",
-        _counts(result.told),
+        _render_count_table(result.told),
         "<h2>What was checked</h2>",
-        _counts(result.counts),
+        _render_count_table(result.counts),
         "<h2>Latency of what was acknowledged</h2>",
-        spread([latency * 1000 for latency in result.latencies], "ms"),
+        render_percentiles([latency * 1000 for latency in result.latencies], "ms"),
         "<h2>From each fault to the next acknowledgement</h2>",
-        spread([gap for gap in result.gaps if gap is not None], "s"),
-        f"<p>From the last repair to the next acknowledgement: {_seconds(result.recovery)}.</p>",
+        render_percentiles([gap for gap in result.gaps if gap is not None], "s"),
+        f"<p>From the last repair to the next acknowledgement: {_format_seconds(result.recovery)}.</p>",
         more,
         "<h2>To repeat this run</h2>",
-        f"<p><code>{_e(result.command)}</code></p>",
-        f"<p>{_e(result.date)}, {_e(result.machine)}, {_e(result.network)}</p>",
+        f"<p><code>{_escape(result.command)}</code></p>",
+        f"<p>{_escape(result.date)}, {_escape(result.machine)}, {_escape(result.network)}</p>",
     ]
     return "\n".join(parts) + "\n"
 
@@ -81,39 +87,51 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
 # --- pictures ---------------------------------------------------------------------------------------------------------
 
 
-def timeline(result: Result) -> str:
-    """Nodes as lanes, faults as bars, rate and latency as curves, new leaders as marks."""
+def render_timeline(result: ChaosResult) -> str:
+    """Render the timeline, with nodes as lanes, faults as bars, rate and latency as curves, and new leaders as
+    marks.
+    """
     height = 2 * CURVE + LANE * len(result.nodes) + 30
     return (
         f'<svg viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img">'
-        + "".join((*_curves(result), *_lanes(result), *_bars(result), *_new_leaders(result), *axis(result, height)))
+        + "".join(
+            (
+                *_render_traffic_curves(result),
+                *_render_node_lanes(result),
+                *_render_fault_bars(result),
+                *_render_leader_marks(result),
+                *render_time_axis(result, height),
+            )
+        )
         + "</svg>"
         + "<p>"
-        + " ".join(f'<span style="background:{colour}">&emsp;</span> {role}' for role, colour in COLOURS.items())
-        + f' <span style="background:{FAULT}">&emsp;</span> fault &emsp; ▼ a new leader</p>'
+        + " ".join(f'<span style="background:{colour}">&emsp;</span> {role}' for role, colour in ROLE_COLOURS.items())
+        + f' <span style="background:{FAULT_COLOUR}">&emsp;</span> fault &emsp; ▼ a new leader</p>'
     )
 
 
-def x_of(result: Result, at: float) -> float:
-    """Where a moment of the run is in a picture of it."""
+def time_to_x(result: ChaosResult, at: float) -> float:
+    """Convert a time during the run to an x coordinate in a chart."""
     share = (at - result.started) / max(result.ended - result.started, 0.001)
     return round(LABEL + (WIDTH - LABEL) * min(max(share, 0.0), 1.0), 1)
 
 
-def _y(result: Result, node: str) -> int:
+def _get_lane_y(result: ChaosResult, node: str) -> int:
     return 2 * CURVE + LANE * result.nodes.index(node)
 
 
-def _lanes(result: Result) -> Iterator[str]:
+def _render_node_lanes(result: ChaosResult) -> Iterator[str]:
     for node in result.nodes:
-        y = _y(result, node)
-        yield f'<text x="0" y="{y + 15}">{_e(node)}</text>'
-        for start, end, role in _stretches(result.samples, node, result.ended):
-            yield _rectangle(x_of(result, start), y, x_of(result, end), 20, COLOURS.get(role, "#eee"), role)
+        y = _get_lane_y(result, node)
+        yield f'<text x="0" y="{y + 15}">{_escape(node)}</text>'
+        for start, end, role in _iter_role_intervals(result.samples, node, result.ended):
+            yield _render_rectangle(
+                time_to_x(result, start), y, time_to_x(result, end), 20, ROLE_COLOURS.get(role, "#eee"), role
+            )
 
 
-def _stretches(samples: Sequence[Sample], node: str, ended: float) -> Iterator[tuple[float, float, str]]:
-    """(from, to, role) for each stretch in which a node was the same."""
+def _iter_role_intervals(samples: Sequence[RoleSample], node: str, ended: float) -> Iterator[tuple[float, float, str]]:
+    """Yield (start, end, role) for each interval in which the node kept the same role."""
     if not samples:
         return
     start, role = samples[0].at, samples[0].roles[node]
@@ -124,28 +142,30 @@ def _stretches(samples: Sequence[Sample], node: str, ended: float) -> Iterator[t
     yield start, ended, role
 
 
-def _bars(result: Result) -> Iterator[str]:
+def _render_fault_bars(result: ChaosResult) -> Iterator[str]:
     for fault in result.faults:
         for node in fault.nodes:
-            y = _y(result, node) + 20 - BAR // 2
+            y = _get_lane_y(result, node) + 20 - BAR // 2
             title = f"{fault.do} {fault.said} {fault.exits.get(node, '')}"
-            yield _rectangle(x_of(result, fault.start), y, x_of(result, fault.end), BAR, FAULT, title)
-            if len(result.faults) <= NAMED_FAULTS_MAX:
-                yield f'<text x="{x_of(result, fault.start)}" y="{y - 2}">{_e(fault.do)}</text>'
+            yield _render_rectangle(
+                time_to_x(result, fault.start), y, time_to_x(result, fault.end), BAR, FAULT_COLOUR, title
+            )
+            if len(result.faults) <= MAX_LABELLED_FAULTS:
+                yield f'<text x="{time_to_x(result, fault.start)}" y="{y - 2}">{_escape(fault.do)}</text>'
 
 
-def _new_leaders(result: Result) -> Iterator[str]:
-    """One mark for each term. A leader that answers again after a pause is not a new one."""
+def _render_leader_marks(result: ChaosResult) -> Iterator[str]:
+    """Render one mark for each term's new leader. A leader that responds again after a pause does not count as new."""
     term = next((sample.term for sample in result.samples[:1] if "leader" in sample.roles.values()), 0)
     for before, after in pairwise(result.samples):
         for node, role in after.roles.items():
             if role == "leader" and before.roles[node] != "leader" and after.term > term:
                 term = after.term
-                yield f'<text x="{x_of(result, after.at) - 4}" y="{_y(result, node) - 1}">▼</text>'
+                yield f'<text x="{time_to_x(result, after.at) - 4}" y="{_get_lane_y(result, node) - 1}">▼</text>'
 
 
-def _curves(result: Result) -> Iterator[str]:
-    """Above the lanes: how many writes were acknowledged, and how long the slowest of them took."""
+def _render_traffic_curves(result: ChaosResult) -> Iterator[str]:
+    """Render two curves above the lanes: the rate of acknowledged writes, and the latency of the slowest write."""
     seconds = max(1.0, result.ended - result.started)
     slots: list[list[float]] = [[] for _ in range(min(int(seconds), WIDTH))]
     width = seconds / len(slots)
@@ -159,7 +179,7 @@ def _curves(result: Result) -> Iterator[str]:
         top, most = number * CURVE + 14, max(filter(None, values), default=1)
         bottom = top + CURVE - 36
         points = " ".join(
-            f"{x_of(result, result.started + (slot + 0.5) * width)},{bottom - (bottom - top) * value / most:.1f}"
+            f"{time_to_x(result, result.started + (slot + 0.5) * width)},{bottom - (bottom - top) * value / most:.1f}"
             for slot, value in enumerate(values)
             if value is not None
         )
@@ -169,56 +189,59 @@ def _curves(result: Result) -> Iterator[str]:
         yield f'<text x="0" y="{(top + bottom) // 2 + 4}" style="fill:{colour}">{name}</text>'
 
 
-def axis(result: Result, height: int) -> Iterator[str]:
-    """The time of the run, along the bottom of a picture."""
+def render_time_axis(result: ChaosResult, height: int) -> Iterator[str]:
+    """Render the time axis along the bottom of a chart."""
     seconds = result.ended - result.started
     steps = chain((5, 10, 30, 60, 120, 300, 600, 1_800), count(3_600, 3_600))
-    step = next(step for step in steps if seconds / step <= MARKS_MAX)
+    step = next(step for step in steps if seconds / step <= MAX_AXIS_TICKS)
     size, unit = next(each for each in ((3_600, "h"), (60, "min"), (1, "s")) if step >= each[0])
     for second in range(0, int(seconds - step / 2) + 1, step):
-        yield f'<text x="{x_of(result, result.started + second)}" y="{height - 8}">{second // size} {unit}</text>'
+        yield f'<text x="{time_to_x(result, result.started + second)}" y="{height - 8}">{second // size} {unit}</text>'
 
 
-def _rectangle(start: float, y: float, end: float, height: float, colour: str, title: str) -> str:
+def _render_rectangle(start: float, y: float, end: float, height: float, colour: str, title: str) -> str:
     width = max(2.0, round(end - start, 1))
     return (
         f'<rect x="{start}" y="{y}" width="{width}" height="{height}" fill="{colour}">'
-        f"<title>{_e(title.strip())}</title></rect>"
+        f"<title>{_escape(title.strip())}</title></rect>"
     )
 
 
-def spread(values: Sequence[float], unit: str) -> str:
-    """How many values there are, and their percentiles."""
-    marks = (f"{'max' if at == 100 else f'p{at}'} {value:.4g} {unit}" for at, value in percentiles(values).items())
+def render_percentiles(values: Sequence[float], unit: str) -> str:
+    """Render the number of values and their percentiles as an HTML paragraph."""
+    marks = (
+        f"{'max' if at == 100 else f'p{at}'} {value:.4g} {unit}" for at, value in compute_percentiles(values).items()
+    )
     return f"<p>{len(values)} values: {', '.join(marks) or 'none'}</p>"
 
 
 # --- tables -----------------------------------------------------------------------------------------------------------
 
 
-def _faults(result: Result) -> str:
+def _render_fault_table(result: ChaosResult) -> str:
     rows = (
-        f"<tr><td class=n>{fault.start - result.started:.1f} s<td>{_e(fault.do)}<td>{_e(', '.join(fault.nodes))}"
-        f"<td>{_e(fault.said)}<td>{_e(', '.join(f'{node} {code}' for node, code in fault.exits.items()))}"
-        f"<td class=n>{_seconds(gap)}"
+        f"<tr><td class=n>{fault.start - result.started:.1f} "
+        f"s<td>{_escape(fault.do)}<td>{_escape(', '.join(fault.nodes))}"
+        f"<td>{_escape(fault.said)}<td>{_escape(', '.join(f'{node} {code}' for node, code in fault.exits.items()))}"
+        f"<td class=n>{_format_seconds(gap)}"
         for fault, gap in zip(result.faults, result.gaps, strict=True)
     )
     head = "<tr><th>at<th>fault<th>nodes<th>details<th>ended by itself<th>next acknowledgement after"
     return f"<table>{head}{''.join(rows)}</table>"
 
 
-def _counts(counts: Mapping[str, int]) -> str:
-    rows = (f"<tr><td>{_e(name)}<td class=n>{number}" for name, number in counts.items())
+def _render_count_table(counts: Mapping[str, int]) -> str:
+    rows = (f"<tr><td>{_escape(name)}<td class=n>{number}" for name, number in counts.items())
     return f"<table>{''.join(rows)}</table>"
 
 
-def _items(texts: Sequence[str]) -> str:
-    return f"<ul>{''.join(f'<li>{_e(text)}' for text in texts)}</ul>" if texts else ""
+def _render_bullet_list(texts: Sequence[str]) -> str:
+    return f"<ul>{''.join(f'<li>{_escape(text)}' for text in texts)}</ul>" if texts else ""
 
 
-def _seconds(value: float | None) -> str:
+def _format_seconds(value: float | None) -> str:
     return "never" if value is None else f"{value:.2f} s"
 
 
-def _e(text: str) -> str:
+def _escape(text: str) -> str:
     return html.escape(str(text))

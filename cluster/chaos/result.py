@@ -1,7 +1,7 @@
-"""What happened in a run and how it is judged, as plain values. report.py draws them.
+"""Describes a run and its verdict as plain values, which report.py renders.
 
-`judge` needs only what a run leaves on disk. A run that proves nothing does not count as a success: `INVALID` has its
-own exit code.
+``judge_run`` needs only the files that a run leaves on disk. A run that proves nothing does not count as a success:
+``INVALID`` has its own exit code.
 """
 
 from __future__ import annotations
@@ -12,50 +12,55 @@ from enum import IntEnum
 
 import msgspec
 
-from cluster.chaos.checker.agreement import Dump, Findings, check
-from cluster.chaos.checker.history import Attempt, Event, Verdict, tally
-from cluster.chaos.faults import Fault
-from cluster.chaos.plan import Do, Minimum, Plan
+from cluster.chaos.checker.agreement import ConsistencyFindings, NodeDump, check_consistency
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, count_outcomes
+from cluster.chaos.faults import InjectedFault
+from cluster.chaos.plan import FaultKind, MinimumTraffic, Plan
 from cluster.config import packaged_chart
 
 PERCENTILES = (50, 90, 99, 100)
-UNRECORDED = {
+UNRECORDED_TRANSITIONS = {
     *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED"),
     *(name for name in packaged_chart().project.transitions if name.startswith("TASK")),
 }
-"""Transitions that operators propose with the command line, and those of boards. They are not in the history."""
+"""The history lacks these transitions: those that operators propose on the command line, and those of boards."""
 
 
-class Ending(IntEnum):
-    """Also the exit code of the run. INVALID: too little happened, so the run proves nothing."""
+class RunVerdict(IntEnum):
+    """Gives the verdict on a run, which is also its exit code.
+
+    INVALID means that too little happened to prove anything.
+    """
 
     HELD = 0
     VIOLATED = 1
     INVALID = 3
 
 
-class Sample(msgspec.Struct, frozen=True):
-    """The role of every node at one moment: leader, follower, candidate, cold or silent. ``at`` is monotonic
-    seconds."""
+class RoleSample(msgspec.Struct, frozen=True):
+    """Records every node's role at one moment: leader, follower, candidate, cold or silent.
+
+    ``at`` is in monotonic seconds.
+    """
 
     at: float
     roles: dict[str, str]
     term: int
 
 
-def elections_in(samples: Sequence[Sample]) -> list[float]:
-    """When each term was first seen, in monotonic seconds and in order."""
+def list_election_times(samples: Sequence[RoleSample]) -> list[float]:
+    """List the time at which each term was first seen, in monotonic seconds and in order."""
     return sorted({sample.term: sample.at for sample in reversed(samples) if sample.term}.values())
 
 
-class Run(msgspec.Struct, kw_only=True):
-    """What happened, beside the history and the records. Times are seconds of the monotonic clock.
+class ChaosRun(msgspec.Struct, kw_only=True):
+    """Records the events of a run, apart from the history and the records. Times are in seconds on the monotonic clock.
 
     Attributes:
-        mended: when the last fault was over.
-        skipped: what this machine could not do.
-        troubles: what nodes should have done and did not, so that the run ended early.
-        accidents: why else it ended early, such as a failed command. All but the recovery is still judged.
+        mended: The last fault ended at this time.
+        skipped: Lists the steps that this machine could not run.
+        troubles: Lists the failures of nodes that ended the run early.
+        accidents: Lists other reasons for an early end, such as a failed command. All but the recovery is still judged.
     """
 
     plan: Plan
@@ -68,21 +73,21 @@ class Run(msgspec.Struct, kw_only=True):
     mended: float
     ended: float
     nodes: list[str]
-    faults: list[Fault]
-    samples: list[Sample]
+    faults: list[InjectedFault]
+    samples: list[RoleSample]
     skipped: list[str]
     troubles: list[str] = []
     accidents: list[str] = []
 
 
-class Result(Run, kw_only=True):
-    """A run and its verdict. Durations are seconds.
+class ChaosResult(ChaosRun, kw_only=True):
+    """Holds a run and its verdict. Durations are in seconds.
 
     Attributes:
-        wrong: the broken promises: findings of the checker, and wrong reactions of nodes.
-        thin: why the run proves nothing.
-        recovery: from the end of the last fault to the first acknowledgement of a later proposal.
-        gaps: for each fault, from its start to the first acknowledgement of a later proposal.
+        wrong: Lists the broken guarantees: the checker's findings, and wrong reactions of nodes.
+        thin: Lists the reasons why the run proves nothing.
+        recovery: Measures from the end of the last fault to the first acknowledgement of a later proposal.
+        gaps: Measures, for each fault, from its start to the first acknowledgement of a later proposal.
     """
 
     wrong: list[str]
@@ -92,30 +97,30 @@ class Result(Run, kw_only=True):
     recovery: float | None
     gaps: list[float | None]
     steps: list[Attempt]
-    """What was acknowledged."""
+    """Lists the acknowledged attempts."""
 
     @property
     def latencies(self) -> list[float]:
-        """Seconds of each acknowledged step."""
+        """Return the latency of each acknowledged step, in seconds."""
         return [step.end - step.start for step in self.steps]
 
     @property
-    def acknowledged_at(self) -> list[float]:
-        """When each step was acknowledged, in order."""
+    def acknowledgement_times(self) -> list[float]:
+        """Return the time at which each step was acknowledged, in order."""
         return sorted(step.end for step in self.steps)
 
     @property
-    def ending(self) -> Ending:
-        """A broken promise counts more than a run with too little traffic."""
+    def verdict(self) -> RunVerdict:
+        """Return the verdict. A broken guarantee takes precedence over too little traffic."""
         if self.wrong:
-            return Ending.VIOLATED
-        return Ending.INVALID if self.thin else Ending.HELD
+            return RunVerdict.VIOLATED
+        return RunVerdict.INVALID if self.thin else RunVerdict.HELD
 
-    def summary(self) -> dict[str, object]:
-        """The run in one JSON line."""
+    def build_summary(self) -> dict[str, object]:
+        """Summarize the run for one line of JSON."""
         return {
             "plan": self.plan.name,
-            "verdict": self.ending.name.lower(),
+            "verdict": self.verdict.name.lower(),
             "seed": self.seed,
             "machine": self.machine,
             "network": self.network,
@@ -129,58 +134,66 @@ class Result(Run, kw_only=True):
             "answers": self.told,
             "checked": self.counts,
             "ops_per_s": round(len(self.steps) / max(self.ended - self.started, 0.1), 1),
-            "latency_ms": {f"p{at}": round(value * 1000, 1) for at, value in percentiles(self.latencies).items()},
+            "latency_ms": {
+                f"p{at}": round(value * 1000, 1) for at, value in compute_percentiles(self.latencies).items()
+            },
             "recovery_s": None if self.recovery is None else round(self.recovery, 2),
-            "gap_s": {f"p{at}": round(value, 2) for at, value in percentiles(_known(self.gaps)).items()},
+            "gap_s": {
+                f"p{at}": round(value, 2) for at, value in compute_percentiles(_drop_none_values(self.gaps)).items()
+            },
         }
 
 
-def judge(run: Run, history: Sequence[Event], dumps: Mapping[str, Dump]) -> Result:
-    """Compare what callers were told with what the nodes hold, if they agreed in the end, and with the plan."""
-    found = Findings([], Counter())
+def judge_run(run: ChaosRun, history: Sequence[HistoryEvent], dumps: Mapping[str, NodeDump]) -> ChaosResult:
+    """Compare the callers' responses with the nodes' records, if the nodes agreed in the end, and with the plan."""
+    found = ConsistencyFindings([], Counter())
     if dumps:
-        found = check(history, dumps, converged=not run.accidents, unrecorded=frozenset(UNRECORDED))
-    acknowledged = accepted(history)
-    recovery = next_acknowledged(acknowledged, run.mended)
-    return Result(
+        found = check_consistency(
+            history, dumps, converged=not run.accidents, unrecorded=frozenset(UNRECORDED_TRANSITIONS)
+        )
+    acknowledged = list_accepted_attempts(history)
+    recovery = measure_acknowledgement_gap(acknowledged, run.mended)
+    return ChaosResult(
         **msgspec.structs.asdict(run),
         wrong=[
             *run.troubles,
-            *violations(found, run.faults, 0.0 if run.accidents else recovery, run.plan.recovered_within),
-            *(unanswered(history) if run.plan.answered else ()),
+            *list_violations(found, run.faults, 0.0 if run.accidents else recovery, run.plan.recovered_within),
+            *(list_unanswered_calls(history) if run.plan.answered else ()),
         ],
-        thin=[*run.accidents, *shortfalls(history, run.faults, run.plan.minimum, run.started)],
+        thin=[*run.accidents, *list_invalidity_reasons(history, run.faults, run.plan.minimum, run.started)],
         counts=dict(found.counts),
-        told={str(name): count for name, count in tally(history).items()},
+        told={str(name): count for name, count in count_outcomes(history).items()},
         recovery=recovery,
-        gaps=[next_acknowledged(acknowledged, fault.start) for fault in run.faults],
+        gaps=[measure_acknowledgement_gap(acknowledged, fault.start) for fault in run.faults],
         steps=acknowledged,
     )
 
 
-def percentiles(values: Sequence[float]) -> dict[int, float]:
-    """By nearest rank; empty where there is nothing."""
+def compute_percentiles(values: Sequence[float]) -> dict[int, float]:
+    """Compute the percentiles by nearest rank. Return an empty dictionary if there are no values."""
     ordered = sorted(values)
     return {at: ordered[max(0, -(-len(ordered) * at // 100) - 1)] for at in PERCENTILES} if ordered else {}
 
 
-def _known(values: Sequence[float | None]) -> list[float]:
+def _drop_none_values(values: Sequence[float | None]) -> list[float]:
     return [value for value in values if value is not None]
 
 
-def accepted(events: Sequence[Event]) -> list[Attempt]:
-    """What was acknowledged."""
-    return [event for event in events if isinstance(event, Attempt) and event.verdict is Verdict.ACCEPTED]
+def list_accepted_attempts(events: Sequence[HistoryEvent]) -> list[Attempt]:
+    """List the attempts that were acknowledged."""
+    return [event for event in events if isinstance(event, Attempt) and event.verdict is ProposalVerdict.ACCEPTED]
 
 
-def next_acknowledged(attempts: Sequence[Attempt], moment: float) -> float | None:
-    """Seconds from a moment to the first acknowledgement of a later proposal."""
+def measure_acknowledgement_gap(attempts: Sequence[Attempt], moment: float) -> float | None:
+    """Return the seconds from ``moment`` to the first acknowledgement of a later proposal, or None if there is none."""
     ends = [attempt.end for attempt in attempts if attempt.start > moment]
     return min(ends) - moment if ends else None
 
 
-def violations(found: Findings, faults: Sequence[Fault], recovery: float | None, within: float) -> list[str]:
-    """Every promise that was broken."""
+def list_violations(
+    found: ConsistencyFindings, faults: Sequence[InjectedFault], recovery: float | None, within: float
+) -> list[str]:
+    """Describe every guarantee that was broken."""
     wrong = [str(violation) for violation in found.violations]
     wrong += [fault.violation for fault in faults if fault.violation]
     if recovery is None:
@@ -190,50 +203,54 @@ def violations(found: Findings, faults: Sequence[Fault], recovery: float | None,
     return wrong
 
 
-def unanswered(events: Sequence[Event]) -> list[str]:
-    """What the SDK could not tell its callers."""
+def list_unanswered_calls(events: Sequence[HistoryEvent]) -> list[str]:
+    """Describe the SDK calls that ended with an unknown outcome or were not admitted."""
     calls = [event for event in events if isinstance(event, Attempt) and event.session]
     return [
         f"{call.transition} in {call.project} was not answered, but {call.verdict} after {call.end - call.start:.1f} s"
         for call in calls
-        if call.verdict in (Verdict.UNKNOWN, Verdict.NOT_ADMITTED)
+        if call.verdict in (ProposalVerdict.UNKNOWN, ProposalVerdict.NOT_ADMITTED)
     ]
 
 
-def shortfalls(events: Sequence[Event], faults: Sequence[Fault], minimum: Minimum, started: float) -> list[str]:
-    """All reasons why "no violation" proves nothing in this run."""
-    told = tally(events)
+def list_invalidity_reasons(
+    events: Sequence[HistoryEvent], faults: Sequence[InjectedFault], minimum: MinimumTraffic, started: float
+) -> list[str]:
+    """List the reasons why the absence of violations proves nothing in this run."""
+    outcomes_count = count_outcomes(events)
     found = {
-        "acknowledged": told[Verdict.ACCEPTED],
-        "unknown": told[Verdict.UNKNOWN],
-        "reads": told["reads"],
-        "nodes": len({attempt.node for attempt in accepted(events)}),
+        "acknowledged": outcomes_count[ProposalVerdict.ACCEPTED],
+        "unknown": outcomes_count[ProposalVerdict.UNKNOWN],
+        "reads": outcomes_count["reads"],
+        "nodes": len({attempt.node for attempt in list_accepted_attempts(events)}),
     }
-    thin = [
+    reasons = [
         f"{name}: {had}, at least {least} are needed"
         for name, had in found.items()
         if had < (least := getattr(minimum, name))
     ]
     if not faults:
-        return [*thin, "no fault was carried out"]
+        return [*reasons, "no fault was carried out"]
     first = min(fault.start for fault in faults)
-    calm = sum(attempt.end < first for attempt in accepted(events)) / max(first - started, 0.1)
+    calm = sum(attempt.end < first for attempt in list_accepted_attempts(events)) / max(first - started, 0.1)
     if calm < minimum.per_second:
-        thin.append(f"{calm:.1f} acknowledgements a second before the first fault, {minimum.per_second:g} are needed")
-    return thin + [
+        reasons.append(
+            f"{calm:.1f} acknowledgements a second before the first fault, {minimum.per_second:g} are needed"
+        )
+    return reasons + [
         f"effects of {do}: {had}, at least {minimum.effects} are needed"
-        for do, had in too_seldom(faults, minimum).items()
+        for do, had in find_ineffective_faults(faults, minimum).items()
     ]
 
 
-def too_seldom(faults: Sequence[Fault], minimum: Minimum) -> dict[Do, int]:
-    """The kinds among these faults that had too few effects, and how many."""
+def find_ineffective_faults(faults: Sequence[InjectedFault], minimum: MinimumTraffic) -> dict[FaultKind, int]:
+    """Return the kinds of fault that had an effect too seldom, each with its number of effects."""
     effects = Counter(fault.do for fault in faults if fault.effective)
     return {fault.do: effects[fault.do] for fault in faults if effects[fault.do] < minimum.effects}
 
 
-def roles_of(reports: Mapping[str, Mapping[str, object]], nodes: Sequence[str]) -> dict[str, str]:
-    """The role of each node, from its own report."""
+def get_node_roles(reports: Mapping[str, Mapping[str, object]], nodes: Sequence[str]) -> dict[str, str]:
+    """Return each node's role, according to its own status report."""
     found = {}
     for node in nodes:
         report = reports.get(node)

@@ -1,4 +1,6 @@
-"""One run on a cluster: callers work, faults happen, the cluster recovers, and the nodes' records are read."""
+"""Carries out one run on a cluster: callers work, faults happen, the cluster recovers, and the nodes' records are
+read.
+"""
 
 from __future__ import annotations
 
@@ -12,75 +14,81 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from cluster.chaos.checker.agreement import Dump
-from cluster.chaos.checker.history import Event
-from cluster.chaos.checker.recording import Journal
-from cluster.chaos.faults import Aborted, Injector, N
-from cluster.chaos.nodes import Nodes
+from cluster.chaos.checker.agreement import NodeDump
+from cluster.chaos.checker.history import HistoryEvent
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.faults import FaultInjector, N, RunAborted
+from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
-from cluster.chaos.programs import Trouble
-from cluster.chaos.result import Run, Sample, accepted, next_acknowledged, roles_of
+from cluster.chaos.programs import ExpectationFailed
+from cluster.chaos.result import (
+    ChaosRun,
+    RoleSample,
+    get_node_roles,
+    list_accepted_attempts,
+    measure_acknowledgement_gap,
+)
 
-SAMPLE_SECONDS = 0.5
-RECOVERY_SECONDS_MAX = 60.0
-CALM_SECONDS = 3.0
-"""Seconds of traffic after the last fault, so that there is something to measure."""
-
-
-class Observed(NamedTuple):
-    """The arguments of ``judge``."""
-
-    run: Run
-    history: list[Event]
-    dumps: dict[str, Dump]
+SAMPLE_INTERVAL_SECONDS = 0.5
+MAX_RECOVERY_SECONDS = 60.0
+COOLDOWN_SECONDS = 3.0
+"""Traffic continues for this long after the last fault, so that there is something to measure."""
 
 
-async def observe(
+class RunObservations(NamedTuple):
+    """Holds the arguments of ``judge_run``."""
+
+    run: ChaosRun
+    history: list[HistoryEvent]
+    dumps: dict[str, NodeDump]
+
+
+async def observe_run(
     plan: Plan,
-    injector: Injector[N],
+    injector: FaultInjector[N],
     *,
-    callers: AbstractAsyncContextManager[Journal],
-    faults: Callable[[Journal], Awaitable[None]],
-    records: Callable[[list[str]], Awaitable[dict[str, Dump]]],
+    callers: AbstractAsyncContextManager[HistoryJournal],
+    faults: Callable[[HistoryJournal], Awaitable[None]],
+    records: Callable[[list[str]], Awaitable[dict[str, NodeDump]]],
     network: str,
     command: str,
-) -> Observed:
-    """Let the ``faults`` happen while the ``callers`` work.
+) -> RunObservations:
+    """Inject the ``faults`` while the ``callers`` work, and return the observations.
 
     Args:
-        records: reads what each node holds in the end. It gets the list of what has gone wrong, and may add to it.
-        network, command: how the nodes were connected, and how to repeat the run; for the report.
+        records: Reads each node's records at the end. It gets the list of problems so far, and may add to it.
+        network, command: Say how the nodes were connected and how to repeat the run, for the report.
     """
-    cluster, samples, troubles, accidents = injector.cluster, list[Sample](), list[str](), list[str]()
+    cluster, samples, troubles, accidents = injector.cluster, list[RoleSample](), list[str](), list[str]()
     started = time.monotonic()
     async with callers as journal:
-        sampling = asyncio.create_task(_sample(cluster, samples))
+        sampling = asyncio.create_task(_sample_roles_forever(cluster, samples))
         try:
-            accidents = await _accidents(faults(journal), injector)
+            accidents = await _run_faults_catching_errors(faults(journal), injector)
             if not accidents:  # otherwise a fault may still last, which is not the cluster's doing
-                await _until_acknowledged(journal, _mended(injector))
-                await cluster.ready()
-                await asyncio.sleep(CALM_SECONDS)
-        except Trouble as trouble:
-            troubles.append(_told(trouble, injector))
+                await _wait_for_acknowledgement(journal, _get_last_repair_time(injector))
+                await cluster.wait_until_ready()
+                await asyncio.sleep(COOLDOWN_SECONDS)
+        except ExpectationFailed as trouble:
+            troubles.append(_warn_and_summarize(trouble, injector))
         finally:
             sampling.cancel()
-    ended, dumps = time.monotonic(), dict[str, Dump]()
+    ended, dumps = time.monotonic(), dict[str, NodeDump]()
     try:
         dumps = await records(troubles)
-    except Trouble as trouble:
-        (accidents or troubles).append(_told(trouble, injector))
-    except Aborted as reason:
+    except ExpectationFailed as trouble:
+        (accidents or troubles).append(_warn_and_summarize(trouble, injector))
+    except RunAborted as reason:
         accidents.append(str(reason))
-    run = Run(
+    run = ChaosRun(
         plan=plan,
         seed=injector.seed,
         date=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-        machine=machine(),
+        machine=describe_machine(),
         network=network,
         command=command,
         started=started,
-        mended=min(_mended(injector), ended),
+        mended=min(_get_last_repair_time(injector), ended),
         ended=ended,
         nodes=list(cluster.nodes),
         faults=injector.faults,
@@ -89,14 +97,14 @@ async def observe(
         troubles=troubles,
         accidents=accidents,
     )
-    return Observed(run, journal.events, dumps)
+    return RunObservations(run, journal.events, dumps)
 
 
 @asynccontextmanager
-async def working(
-    journal: Journal, *callers: Callable[[asyncio.Event], Coroutine[Any, Any, None]]
-) -> AsyncIterator[Journal]:
-    """These callers work during the block. The event tells them to finish; the journal is closed when they have."""
+async def run_callers(
+    journal: HistoryJournal, *callers: Callable[[asyncio.Event], Coroutine[Any, Any, None]]
+) -> AsyncIterator[HistoryJournal]:
+    """Run these callers during the block. The event tells them to finish, and the journal is closed once they have."""
     over = asyncio.Event()
     try:
         async with asyncio.TaskGroup() as group:
@@ -110,13 +118,16 @@ async def working(
         journal.close()
 
 
-async def _accidents(faults: Awaitable[None], injector: Injector[N]) -> list[str]:
-    """Let the faults happen. An error in their code ends them, but must not cost the verdict on the hours before it."""
+async def _run_faults_catching_errors(faults: Awaitable[None], injector: FaultInjector[N]) -> list[str]:
+    """Inject the faults, and return the errors that aborted them.
+
+    Such an error must not prevent a verdict on the hours before it.
+    """
     try:
         await faults
-    except Trouble:
+    except ExpectationFailed:
         raise
-    except Aborted as reason:
+    except RunAborted as reason:
         injector.teller.warn(str(reason))
         return [str(reason)]
     except Exception as error:
@@ -126,33 +137,38 @@ async def _accidents(faults: Awaitable[None], injector: Injector[N]) -> list[str
     return []
 
 
-def _mended(injector: Injector[N]) -> float:
-    """The time of the last repair; now if there was no fault, or it could not be repaired."""
+def _get_last_repair_time(injector: FaultInjector[N]) -> float:
+    """Return the time of the last repair. Return the current time if there was no fault, or it could not be
+    repaired.
+    """
     return max((fault.end for fault in injector.faults), default=0.0) or time.monotonic()
 
 
-async def _until_acknowledged(journal: Journal, moment: float) -> None:
-    deadline = time.monotonic() + RECOVERY_SECONDS_MAX
-    while next_acknowledged(accepted(journal.events), moment) is None and time.monotonic() < deadline:
-        await asyncio.sleep(SAMPLE_SECONDS)
+async def _wait_for_acknowledgement(journal: HistoryJournal, moment: float) -> None:
+    deadline = time.monotonic() + MAX_RECOVERY_SECONDS
+    while (
+        measure_acknowledgement_gap(list_accepted_attempts(journal.events), moment) is None
+        and time.monotonic() < deadline
+    ):
+        await asyncio.sleep(SAMPLE_INTERVAL_SECONDS)
 
 
-async def _sample(cluster: Nodes, samples: list[Sample]) -> None:
+async def _sample_roles_forever(cluster: ObservedCluster, samples: list[RoleSample]) -> None:
     nodes = list(cluster.nodes)
     while True:
         at = time.monotonic()
-        reports = (await cluster.survey(within=SAMPLE_SECONDS)).reports
+        reports = (await cluster.survey(within=SAMPLE_INTERVAL_SECONDS)).reports
         term = max((report["consensus"]["term"] for report in reports.values()), default=0)
-        samples.append(Sample(at, roles_of(reports, nodes), term))
-        await asyncio.sleep(max(0.0, at + SAMPLE_SECONDS - time.monotonic()))
+        samples.append(RoleSample(at, get_node_roles(reports, nodes), term))
+        await asyncio.sleep(max(0.0, at + SAMPLE_INTERVAL_SECONDS - time.monotonic()))
 
 
-def _told(trouble: Trouble, injector: Injector[N]) -> str:
-    """The first line, for the report. The rest has the logs of the nodes."""
+def _warn_and_summarize(trouble: ExpectationFailed, injector: FaultInjector[N]) -> str:
+    """Print the whole error, and return its first line for the report. The other lines are the nodes' logs."""
     injector.teller.warn(str(trouble))
     return str(trouble).partition("\n")[0]
 
 
-def machine() -> str:
-    """A description of the machine, for the report."""
+def describe_machine() -> str:
+    """Describe this machine for the report."""
     return f"{os.cpu_count()} cores, {platform.system()} {platform.release()}, Python {platform.python_version()}"

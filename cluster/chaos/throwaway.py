@@ -1,28 +1,28 @@
-"""A cluster on this machine that exists only for one run. It needs no root."""
+"""Runs a local cluster that exists only for one run. It needs no root."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 
-from cluster.agents.local.throwaway import drop_swoosh_variables, throwaway_folder
-from cluster.chaos.leftovers import leftovers_folder
+from cluster.agents.local.throwaway import create_throwaway_folder, drop_swoosh_variables
+from cluster.chaos.leftovers import get_leftovers_folder
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.local_faults import LocalFaults
-from cluster.chaos.proxies import Proxies
+from cluster.chaos.local_faults import LocalFaultInjector
+from cluster.chaos.proxies import LinkProxies
 
 
 @asynccontextmanager
-async def throwaway(nodes: int, seed: int) -> AsyncIterator[LocalFaults]:
-    """A cluster that is ready, with links that can be cut. Its processes and files are removed afterwards.
+async def start_throwaway_cluster(nodes: int, seed: int) -> AsyncIterator[LocalFaultInjector]:
+    """Start a cluster whose links can be cut, and wait until it is ready. Remove its processes and files afterwards.
 
     Raises:
-        Trouble: it does not start.
+        ExpectationFailed: The cluster does not start.
     """
     drop_swoosh_variables()
     async with AsyncExitStack() as stack:
-        folder = stack.enter_context(throwaway_folder(leftovers_folder()))
-        network = Proxies()
+        folder = stack.enter_context(create_throwaway_folder(get_leftovers_folder()))
+        network = LinkProxies()
         made = LiveCluster.create(folder, "--windows", "always_open", nodes=nodes)
         made.has_watchdog = True
         cluster = network.attach(made)
@@ -30,5 +30,5 @@ async def throwaway(nodes: int, seed: int) -> AsyncIterator[LocalFaults]:
         await network.open()
         stack.callback(cluster.close)
         cluster.start()
-        await cluster.ready()
-        yield LocalFaults(cluster, network, seed)
+        await cluster.wait_until_ready()
+        yield LocalFaultInjector(cluster, network, seed)

@@ -1,10 +1,10 @@
-"""Callers that use the SDK through different nodes, and write each request and its outcome to the history.
+"""Runs callers that use the SDK through different nodes, and writes each request and its outcome to the history.
 
-A caller works on its own project, and sometimes on one that all share. It repeats requests with an unknown outcome
-under the same key, and some acknowledged ones too. It also reads: linearizable, or the local state of one node, which
-must not be older than what the caller has already seen.
+A caller works on its own project, and sometimes on one that all callers share. It retries requests with an unknown
+outcome under the same key, and repeats some acknowledged ones too. It also reads, either linearizably or from one
+node's local state, which must not be older than any state that the caller has seen.
 
-This also tests the SDK: the history contains the SDK's results, not the answers of the nodes.
+This also tests the SDK, because the history contains the SDK's results instead of the nodes' responses.
 """
 
 from __future__ import annotations
@@ -17,30 +17,32 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any, NamedTuple
 
-from cluster.chaos.checker.history import Attempt, Read, Verdict
-from cluster.chaos.checker.recording import Journal
-from cluster.chaos.nodes import Nodes
+from cluster.chaos.checker.history import Attempt, ProposalVerdict, Read
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
 from swoosh.client import Accepted, Client, ClientError, Key, Outcome, Policy, Refused, Unknown
 from swoosh.outcome import Code
 from swoosh.proposal import inputs_hash
-from swoosh.state import GENESIS_HASH
+from swoosh.state import EMPTY_PROJECT_STATE_HASH
 
-BRIEFLY = Policy(budget=4.0, attempt=1.5)
-"""So that a caller gives up while a fault still lasts, and the outcome is in doubt."""
+SHORT_RETRY_POLICY = Policy(budget=4.0, attempt=1.5)
+"""Makes a caller give up while a fault still lasts, so that the outcome is unknown."""
 MAX_STALENESS_SECONDS = 5.0
-SHARED = "shared"
-SHARED_SHARE = 0.1
-REPEAT_SHARE = 0.05
-READ_SHARE = 0.12
-LOCAL_SHARE = 0.5
-DOUBT_SHARE = 0.2
-PAUSE_SECONDS = 0.05
-NOT_ADMITTED = frozenset({Code.NO_LEADER, Code.NO_QUORUM, Code.COLD, Code.OVERLOADED, Code.RATE_LIMITED, Code.CLOCK})
+SHARED_PROJECT_NAME = "shared"
+SHARED_PROJECT_PROBABILITY = 0.1
+REPEAT_PROBABILITY = 0.05
+READ_PROBABILITY = 0.12
+LOCAL_READ_PROBABILITY = 0.5
+GIVE_UP_PROBABILITY = 0.2
+RETRY_PAUSE_SECONDS = 0.05
+NOT_ADMITTED_CODES = frozenset(
+    {Code.NO_LEADER, Code.NO_QUORUM, Code.COLD, Code.OVERLOADED, Code.RATE_LIMITED, Code.CLOCK}
+)
 
 
-class Operation(NamedTuple):
-    """One operation of a caller, however many attempts it needs."""
+class CallerOperation(NamedTuple):
+    """Describes one operation of a caller, which may take several attempts."""
 
     project: str
     key: str
@@ -48,21 +50,23 @@ class Operation(NamedTuple):
     inputs: dict[str, str]
 
 
-def project_names(plan: Plan, prefix: str) -> list[str]:
-    """The project that all callers share, and then each caller's own. None gets a council or a task."""
-    return [prefix + SHARED, *(f"{prefix}c{number}" for number in range(plan.callers))]
+def list_project_names(plan: Plan, prefix: str) -> list[str]:
+    """List the project that all callers share, and then each caller's own. None of them gets a council or a task."""
+    return [prefix + SHARED_PROJECT_NAME, *(f"{prefix}c{number}" for number in range(plan.callers))]
 
 
-class Traffic:
+class TrafficGenerator:
     """Runs several callers, who sign with an operator's key. The names of their projects begin with ``prefix``."""
 
-    def __init__(self, cluster: Nodes, key: Key, journal: Journal, plan: Plan, seed: int = 0, prefix: str = "") -> None:
+    def __init__(
+        self, cluster: ObservedCluster, key: Key, journal: HistoryJournal, plan: Plan, seed: int = 0, prefix: str = ""
+    ) -> None:
         self._cluster, self._key, self._pause = cluster, key, plan.pause
-        self._patience = Policy() if plan.answered else BRIEFLY
+        self._patience = Policy() if plan.answered else SHORT_RETRY_POLICY
         nodes = list(cluster.nodes)
-        shared, *own = project_names(plan, prefix)
+        shared, *own = list_project_names(plan, prefix)
         self._callers = [
-            Caller(name, shared, nodes[number % len(nodes)], journal, random.Random(f"{seed}/{number}"))
+            TrafficCaller(name, shared, nodes[number % len(nodes)], journal, random.Random(f"{seed}/{number}"))
             for number, name in enumerate(own)
         ]
 
@@ -74,18 +78,18 @@ class Traffic:
                 crowd.create_task(caller.run(until, self._pause))
 
 
-class Caller:
-    """One caller. It has a home node, which it asks first."""
+class TrafficCaller:
+    """Acts as one caller, which contacts its home node first."""
 
-    def __init__(self, name: str, shared: str, home: str, journal: Journal, chance: random.Random) -> None:
+    def __init__(self, name: str, shared: str, home: str, journal: HistoryJournal, chance: random.Random) -> None:
         self._name, self._shared, self._home, self._journal, self._chance = name, shared, home, journal, chance
         self._heads: dict[str, str | None] = {name: None, shared: None}
         self._paused = dict.fromkeys(self._heads, False)
         self._index = 0
         self._serial = 0
-        self._done: deque[Operation] = deque(maxlen=50)
+        self._done: deque[CallerOperation] = deque(maxlen=50)
 
-    async def connect(self, cluster: Nodes, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
+    async def connect(self, cluster: ObservedCluster, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
         """Open the clients: an operator's for all nodes, and a reader's for the home node only."""
         mine, others = cluster.nodes[self._home], [url for node, url in cluster.nodes.items() if node != self._home]
         client = partial(Client, cluster_id=cluster.cluster_id, token=cluster.token, policy=patience)
@@ -93,44 +97,44 @@ class Caller:
         self._reader = await stack.enter_async_context(client([mine]))
 
     async def run(self, until: asyncio.Event, pause: float) -> None:
-        """Do one operation after another."""
-        await self._create(self._name)
-        await self._create(self._shared)
+        """Perform random operations one after another, until the event is set."""
+        await self._create_project(self._name)
+        await self._create_project(self._shared)
         while not until.is_set():
-            project = self._shared if self._chance.random() < SHARED_SHARE else self._name
-            if self._heads[project] is None or self._chance.random() < READ_SHARE:
-                await self._read(project)
-            elif self._done and self._chance.random() < REPEAT_SHARE:
-                await self._ask(self._chance.choice(self._done))
+            project = self._shared if self._chance.random() < SHARED_PROJECT_PROBABILITY else self._name
+            if self._heads[project] is None or self._chance.random() < READ_PROBABILITY:
+                await self._read_and_record(project)
+            elif self._done and self._chance.random() < REPEAT_PROBABILITY:
+                await self._propose_and_record(self._chance.choice(self._done))
             else:
-                await self._settle(self._next(project), until)
+                await self._propose_until_known(self._build_next_operation(project), until)
             await asyncio.sleep(pause)
 
-    async def _create(self, project: str) -> None:
-        operation = Operation(project, f"create:{project}", "PROJECT_CREATED", {"brief": "chaos"})
-        await self._ask(operation)
+    async def _create_project(self, project: str) -> None:
+        operation = CallerOperation(project, f"create:{project}", "PROJECT_CREATED", {"brief": "chaos"})
+        await self._propose_and_record(operation)
 
-    def _next(self, project: str) -> Operation:
+    def _build_next_operation(self, project: str) -> CallerOperation:
         self._serial += 1
         transition = "CONTROL_RESUMED" if self._paused[project] else "CONTROL_PAUSED"
-        return Operation(project, f"{self._name}:{self._serial}", transition, {"reason": "chaos"})
+        return CallerOperation(project, f"{self._name}:{self._serial}", transition, {"reason": "chaos"})
 
-    async def _settle(self, operation: Operation, until: asyncio.Event) -> None:
+    async def _propose_until_known(self, operation: CallerOperation, until: asyncio.Event) -> None:
         """Propose, and repeat under the same key while the outcome is unknown. Sometimes give up instead."""
         while True:
-            outcome = await self._ask(operation)
+            outcome = await self._propose_and_record(operation)
             if isinstance(outcome, Accepted):
                 self._done.append(operation)
                 return
             if isinstance(outcome, Refused):
                 self._heads[operation.project] = None
-                await asyncio.sleep(PAUSE_SECONDS if outcome.code in NOT_ADMITTED else 0)
+                await asyncio.sleep(RETRY_PAUSE_SECONDS if outcome.code in NOT_ADMITTED_CODES else 0)
                 return
-            if until.is_set() or self._chance.random() < DOUBT_SHARE:
+            if until.is_set() or self._chance.random() < GIVE_UP_PROBABILITY:
                 self._heads[operation.project] = None
                 return
 
-    async def _ask(self, operation: Operation) -> Outcome:
+    async def _propose_and_record(self, operation: CallerOperation) -> Outcome:
         start = time.monotonic()
         outcome: Outcome
         try:
@@ -139,12 +143,12 @@ class Caller:
                 inputs=operation.inputs,
                 project=operation.project,
                 idem_key=operation.key,
-                decided_on=self._heads[operation.project] or GENESIS_HASH,
+                decided_on=self._heads[operation.project] or EMPTY_PROJECT_STATE_HASH,
             )
         except ClientError as error:
             outcome = Unknown(operation.key, str(error))
         asked = (*operation[:3], inputs_hash(operation.inputs), self._home, start, time.monotonic())
-        self._journal.add(Attempt(*asked, **told(outcome), session=self._name))
+        self._journal.add(Attempt(*asked, **extract_history_fields(outcome), session=self._name))
         if isinstance(outcome, Accepted):
             self._index = max(self._index, outcome.index)
             if not outcome.duplicate or self._heads[operation.project] == outcome.state_pre_hash:
@@ -152,8 +156,8 @@ class Caller:
                 self._paused[operation.project] = operation.transition == "CONTROL_PAUSED"
         return outcome
 
-    async def _read(self, project: str) -> None:
-        local = self._heads[project] is not None and self._chance.random() < LOCAL_SHARE
+    async def _read_and_record(self, project: str) -> None:
+        local = self._heads[project] is not None and self._chance.random() < LOCAL_READ_PROBABILITY
         start = time.monotonic()
         try:
             if local:
@@ -161,11 +165,11 @@ class Caller:
             else:
                 state = await self._client.state(project)
         except ClientError:
-            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.sleep(RETRY_PAUSE_SECONDS)
             return
         if state is None:
-            self._journal.add(Read(project, self._home, start, time.monotonic(), GENESIS_HASH))
-            await self._create(project)
+            self._journal.add(Read(project, self._home, start, time.monotonic(), EMPTY_PROJECT_STATE_HASH))
+            await self._create_project(project)
             return
         staleness = MAX_STALENESS_SECONDS if local else 0.0
         end = time.monotonic()
@@ -176,15 +180,15 @@ class Caller:
             self._paused[project] = state.projection["Pause"]["Phase"] == "PAUSED"
 
 
-def told(outcome: Outcome) -> dict[str, Any]:
-    """What the history keeps of an outcome."""
+def extract_history_fields(outcome: Outcome) -> dict[str, Any]:
+    """Return the fields of an outcome that the history records."""
     match outcome:
         case Accepted():
             names = ("state_pre_hash", "state_post_hash", "seq")
-            return {"verdict": Verdict.ACCEPTED, **{name: getattr(outcome, name) for name in names}}
-        case Refused() if outcome.code in NOT_ADMITTED:
-            return {"verdict": Verdict.NOT_ADMITTED, "code": outcome.code}
+            return {"verdict": ProposalVerdict.ACCEPTED, **{name: getattr(outcome, name) for name in names}}
+        case Refused() if outcome.code in NOT_ADMITTED_CODES:
+            return {"verdict": ProposalVerdict.NOT_ADMITTED, "code": outcome.code}
         case Refused():
-            return {"verdict": Verdict.REFUSED, "code": outcome.code, "head": outcome.state_hash}
+            return {"verdict": ProposalVerdict.REFUSED, "code": outcome.code, "head": outcome.state_hash}
         case Unknown():
-            return {"verdict": Verdict.UNKNOWN}
+            return {"verdict": ProposalVerdict.UNKNOWN}

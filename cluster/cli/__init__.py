@@ -1,7 +1,7 @@
-"""The command line: ``swoosh COMMAND``.
+"""Implements the command line, ``swoosh COMMAND``.
 
 A command's module is loaded only when the command is used, so ``swoosh status`` does not load the store, the chart and
-the consensus library. Results go to standard output, messages to standard error.
+the consensus library. Results go to standard output, and messages go to standard error.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from click.shell_completion import CompletionItem
 
 from cluster.cli import listing, plugins
 
-_GROUPS = {
+_COMMAND_GROUPS = {
     "Let agents work on a repository": {
         "up": "up",
         "plan": "plan",
@@ -96,33 +96,38 @@ _GROUPS = {
         "debug": "debug",
     },
 }
-"""{what for: {command: the module, relative to this package, that defines it under the same name, with _ for -}}."""
-_COMMON = {
+"""Maps each heading of the help to its commands, and each command to its module, relative to this package.
+
+The module defines the command under the same name, with _ for -.
+"""
+_COMMON_COMMANDS = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
     *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status"),
 }
-"""What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""
-_LISTS_ALL = "swoosh.help_all"
-_COMMANDS = {name: resolve_name(f".{module}", __name__) for group in _GROUPS.values() for name, module in group.items()}
-for _plugin in plugins.packages():
+"""`--help` lists these commands and those of plugins. `--help-all` lists the others too."""
+_HELP_ALL_META_KEY = "swoosh.help_all"
+_MODULES_BY_COMMAND = {
+    name: resolve_name(f".{module}", __name__) for group in _COMMAND_GROUPS.values() for name, module in group.items()
+}
+for _plugin in plugins.import_plugin_packages():
     _its_own = {name: f"{_plugin.__name__}.commands.{name}" for name in _plugin.COMMANDS}
-    _GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
-    _COMMANDS |= _its_own
-    _COMMON.update(_its_own)
+    _COMMAND_GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
+    _MODULES_BY_COMMAND |= _its_own
+    _COMMON_COMMANDS.update(_its_own)
 
 
-class _Commands(click.Group):
-    """Finds each command in its module, and lists them by what they are for."""
+class _LazyCommandGroup(click.Group):
+    """Loads each command from its module on demand, and lists the commands by purpose."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return [name for name, module in _COMMANDS.items() if find_spec(module)]
+        return [name for name, module in _MODULES_BY_COMMAND.items() if find_spec(module)]
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         known = self.list_commands(ctx)
-        shown = [name for name in known if name in _COMMON or _LISTS_ALL in ctx.meta]
+        shown = [name for name in known if name in _COMMON_COMMANDS or _HELP_ALL_META_KEY in ctx.meta]
         width = max(map(len, shown))
-        for title, group in _GROUPS.items():
-            if rows := [(name.ljust(width), self._summary(ctx, name)) for name in group if name in shown]:
+        for title, group in _COMMAND_GROUPS.items():
+            if rows := [(name.ljust(width), self._get_short_help(ctx, name)) for name in group if name in shown]:
                 with formatter.section(title):
                     formatter.write_dl(rows)
         if more := len(known) - len(shown):
@@ -135,35 +140,37 @@ class _Commands(click.Group):
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         names = [name for name in self.list_commands(ctx) if name.startswith(incomplete)]
         options = click.Command.shell_complete(self, ctx, incomplete)
-        return [*(CompletionItem(name, help=self._summary(ctx, name)) for name in names), *options]
+        return [*(CompletionItem(name, help=self._get_short_help(ctx, name)) for name in names), *options]
 
-    def _summary(self, ctx: click.Context, name: str) -> str:
-        """The first sentence of a command's help. Its module is loaded only if that is not a docstring."""
-        text = listing.docstring_of(_COMMANDS[name], name.replace("-", "_"))
+    def _get_short_help(self, ctx: click.Context, name: str) -> str:
+        """Return the first sentence of a command's help. Load its module only if the help is not a docstring."""
+        text = listing.read_function_docstring(_MODULES_BY_COMMAND[name], name.replace("-", "_"))
         command = click.Command(name, help=text) if text else self.get_command(ctx, name)
         return command.get_short_help_str(80) if command else ""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in _COMMANDS or not find_spec(_COMMANDS[cmd_name]):
+        if cmd_name not in _MODULES_BY_COMMAND or not find_spec(_MODULES_BY_COMMAND[cmd_name]):
             return None
-        found: click.Command = getattr(import_module(_COMMANDS[cmd_name]), cmd_name.replace("-", "_"))
+        found: click.Command = getattr(import_module(_MODULES_BY_COMMAND[cmd_name]), cmd_name.replace("-", "_"))
         return found
 
 
-def _help_all(ctx: click.Context, _: click.Parameter, is_given: bool) -> None:
+def _print_full_help(ctx: click.Context, _: click.Parameter, is_given: bool) -> None:
     if is_given and not ctx.resilient_parsing:
-        ctx.meta[_LISTS_ALL] = True
+        ctx.meta[_HELP_ALL_META_KEY] = True
         click.echo(ctx.get_help())
         ctx.exit()
 
 
 @click.command(
-    cls=_Commands,
+    cls=_LazyCommandGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude",
 )
 @click.version_option(package_name="swoosh", prog_name="swoosh")
-@click.option("--help-all", is_flag=True, expose_value=False, callback=_help_all, help="List all commands and exit.")
+@click.option(
+    "--help-all", is_flag=True, expose_value=False, callback=_print_full_help, help="List all commands and exit."
+)
 def main() -> None:
     """Put AI coding agents to work on your git repository, on one machine or on a cluster."""
     atexit.register(gc.freeze)  # collecting the garbage of a process that ends takes a fifth of a short command

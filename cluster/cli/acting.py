@@ -1,85 +1,107 @@
-"""How a command performs a person's action, and what it refuses to an agent that SWOOSH has started."""
+"""Performs a person's action for a command, and refuses most actions to agents that SWOOSH has started."""
 
 from __future__ import annotations
 
 import os
 from contextlib import suppress
 
-from cluster.agents.actions.base import SECRET_REMOVED, Action, ActionError, NotAccepted, Result, Sender
-from cluster.agents.actions.tasks import Add
-from cluster.agents.actions.verdicts import Verdict
+from cluster.agents.actions.base import (
+    SECRET_REDACTED_NOTICE,
+    ActionError,
+    ActionNotAccepted,
+    ActionResult,
+    ActionSender,
+    BoardAction,
+)
+from cluster.agents.actions.tasks import AddTask
+from cluster.agents.actions.verdicts import VerdictAction
 from cluster.agents.policy.plans.goals import NewGoal, has_secret
-from cluster.agents.policy.text import scanner
-from cluster.cli.board import accepted, ask, home_here
-from cluster.cli.connection import Connection
-from cluster.cli.known_clusters import own_workspace
-from cluster.cli.messages import fail, say
+from cluster.agents.policy.text import get_secret_scanner
+from cluster.cli.board import exit_unless_accepted, find_current_home, run_with_cluster
+from cluster.cli.connection import CommandConnection
+from cluster.cli.known_clusters import find_own_workspace
+from cluster.cli.messages import exit_with_error, print_message
 from swoosh.client import Board, Key
-from swoosh.removed_tasks import refusal_text
+from swoosh.removed_tasks import describe_refused_change
 from swoosh.state import AttemptRole, BoardTask
 
 
-def act(connection: Connection, project: str, key: Key, action: Action, until_upgraded: str | None = None) -> Result:
-    """Perform an action, or end the command. ``until_upgraded`` is what to do if the statechart is too old for it."""
+def perform_action_or_exit(
+    connection: CommandConnection, project: str, key: Key, action: BoardAction, until_upgraded: str | None = None
+) -> ActionResult:
+    """Perform an action, or end the command with an error.
+
+    ``until_upgraded`` is the advice to show if the statechart is too old for the action.
+    """
     try:
-        return perform(connection, project, key, action)
+        return perform_action(connection, project, key, action)
     except ActionError as error:
-        if isinstance(error, NotAccepted):
-            accepted(error.outcome, until_upgraded)
-        fail(str(error))
+        if isinstance(error, ActionNotAccepted):
+            exit_unless_accepted(error.outcome, until_upgraded)
+        exit_with_error(str(error))
 
 
-def perform(connection: Connection, project: str, key: Key, action: Action) -> Result:
-    """As ``act``, for a command that goes on after an ``ActionError``."""
-    _refuse_agent(action, key)
+def perform_action(connection: CommandConnection, project: str, key: Key, action: BoardAction) -> ActionResult:
+    """Perform an action and return its result.
+
+    Unlike ``perform_action_or_exit``, let the caller handle an ``ActionError``.
+    """
+    _refuse_agent_action(action, key)
     try:
-        result = ask(connection, lambda client: action.perform(Sender(Board(client, project))), key)
-    except NotAccepted as error:
+        result = run_with_cluster(connection, lambda client: action.perform(ActionSender(Board(client, project))), key)
+    except ActionNotAccepted as error:
         if error.progress:
-            say(error.progress)
+            print_message(error.progress)
         raise
     if result.is_redacted:
-        say(SECRET_REMOVED)
+        print_message(SECRET_REDACTED_NOTICE)
     return result
 
 
-def new_goal(written: str, *, auto_accept: bool) -> NewGoal:
-    """``NewGoal.of`` with the actions' rule for secrets, for commands that need a goal's id before a cluster runs."""
-    if has_secret(written):
-        say(SECRET_REMOVED)
-    return NewGoal.of(scanner().redact_text(written), auto_accept=auto_accept)
+def build_redacted_goal(written: str, *, auto_accept: bool) -> NewGoal:
+    """Build a ``NewGoal`` with secrets removed, as actions do.
 
-
-def find_task(connection: Connection, project: str, name: str) -> BoardTask:
-    """One task. The command ends if there is none, or it was removed."""
-    found = ask(connection, lambda client: Sender(Board(client, project)).find(name))
-    if found and found.removed:
-        fail(refusal_text(name, found))
-    return found or fail(f"there is no task {name}; `swoosh tasks --all` lists them")
-
-
-def _refuse_agent(action: Action, key: Key) -> None:
-    """An agent may only add tasks, and judge the one that it was started to review.
-
-    The statechart cannot enforce that, since a key of the SDK may both work and review.
+    This serves commands that need a goal's id before a cluster runs.
     """
-    if isinstance(action, Add) or not _is_key_of_workspace(key):
+    if has_secret(written):
+        print_message(SECRET_REDACTED_NOTICE)
+    return NewGoal.from_text(get_secret_scanner().redact_text(written), auto_accept=auto_accept)
+
+
+def find_task_or_exit(connection: CommandConnection, project: str, name: str) -> BoardTask:
+    """Return the named task. End the command if it does not exist or was removed."""
+    found = run_with_cluster(connection, lambda client: ActionSender(Board(client, project)).find_task(name))
+    if found and found.removed:
+        exit_with_error(describe_refused_change(name, found))
+    return found or exit_with_error(f"there is no task {name}; `swoosh tasks --all` lists them")
+
+
+def _refuse_agent_action(action: BoardAction, key: Key) -> None:
+    """End the command if an agent may not perform the action.
+
+    An agent may only add tasks, and judge the task that it was started to review.
+
+    The statechart cannot enforce that, since a key used with the SDK may both work and review.
+    """
+    if isinstance(action, AddTask) or not _is_key_of_workspace(key):
         return
-    if not isinstance(action, Verdict):
-        fail("only a person can do that, from their own checkout; an agent says in its reply what it needs")
+    if not isinstance(action, VerdictAction):
+        exit_with_error("only a person can do that, from their own checkout; an agent says in its reply what it needs")
     own_task, role = os.environ.get("SWOOSH_TASK_ID"), os.environ.get("SWOOSH_ROLE")
     if role == AttemptRole.WORK:
-        fail(
+        exit_with_error(
             f"an agent that works on task {own_task} cannot approve or reject anything; "
             "leave your work in your workspace and finish, and somebody else will review it"
         )
     if role == AttemptRole.REVIEW and action.task != own_task:
-        fail(f"you were started to review task {own_task}, so judge that one instead of {action.task}")
+        exit_with_error(f"you were started to review task {own_task}, so judge that one instead of {action.task}")
 
 
 def _is_key_of_workspace(key: Key) -> bool:
-    """Whether the key is that of the workspace for which the command was started, or of the one that it runs in."""
-    for home in filter(None, (own_workspace(), home_here())):
+    """Return whether the key belongs to the workspace for which the command was started, or to the one in which it
+    runs.
+    """
+    for home in filter(None, (find_own_workspace(), find_current_home())):
         with suppress(OSError, ValueError):
             if home.agent_name and home.key().principal == key.principal:
                 return True

@@ -1,4 +1,4 @@
-"""``swoosh agent``: runs workers or reviewers, with a known coding agent or with any command."""
+"""Implements ``swoosh agent``, which runs workers or reviewers with a known coding agent or with any command."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ import click
 
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
 from swoosh import limits
 from swoosh.state import Budget
 
-_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
+_AGENT_NAME_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 
 
-def _named(_: click.Context, __: click.Parameter, name: str) -> str:
-    if name and not _NAME.fullmatch(name):
+def _validate_agent_name(_: click.Context, __: click.Parameter, name: str) -> str:
+    if name and not _AGENT_NAME_PATTERN.fullmatch(name):
         raise click.BadParameter(f"{name[:80]!r}: use letters, digits, - and _")
     return name
 
 
-def _labels(_: click.Context, __: click.Parameter, given: tuple[str, ...]) -> tuple[str, ...]:
+def _validate_labels(_: click.Context, __: click.Parameter, given: tuple[str, ...]) -> tuple[str, ...]:
     labels = tuple(dict.fromkeys(given))
     if len(labels) > limits.LABELS_MAX:
         raise click.BadParameter(f"give at most {limits.LABELS_MAX} labels; start further agents for the others")
@@ -52,7 +52,7 @@ label_option = click.option(
     "labels",
     multiple=True,
     metavar="LABEL",
-    callback=_labels,
+    callback=_validate_labels,
     help="Also take tasks that need this label. May be repeated. Default: only tasks without labels.",
 )
 
@@ -73,7 +73,7 @@ label_option = click.option(
 @click.option(
     "--name",
     default="",
-    callback=_named,
+    callback=_validate_agent_name,
     help="The agent's name on the board. Default: the program's name, with a number.",
 )
 @label_option
@@ -135,18 +135,18 @@ def agent(
     the repository. COMMAND gets the task on its standard input, or in place of the word {}. Exit code 0 means that it
     is done; then its changes are submitted.
     """
-    from cluster.agents.adapters.plain import Plain
-    from cluster.agents.adapters.registry import adapter_for
+    from cluster.agents.adapters.plain import PlainCommandAdapter
+    from cluster.agents.adapters.registry import create_adapter
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.home import find_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
-    from cluster.agents.local.forge_use import use_in_command
+    from cluster.agents.local.forge_use import set_up_forge_token
     from cluster.agents.local.readiness import check_agents
-    from cluster.agents.policy.status.usage import cost_warning
-    from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
-    from cluster.agents.runner.pool import Options
-    from cluster.agents.runner.start import Team, run_agents
-    from cluster.agents.workspace.sandbox import choose, default_mode
+    from cluster.agents.policy.status.usage import warn_of_money_only_budget
+    from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
+    from cluster.agents.runner.pool import PoolOptions
+    from cluster.agents.runner.start import AgentTeam, run_agents
+    from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
     from cluster.runtime.clock import SystemClock
     from swoosh.state import AttemptRole
 
@@ -160,27 +160,27 @@ def agent(
         raise click.UsageError("reviewers judge every task, whatever its labels: leave out --label")
 
     async def go() -> bool:
-        adapter = Plain(command) if known is None else adapter_for(known)
+        adapter = PlainCommandAdapter(command) if known is None else create_adapter(known)
         home = await find_home(Path.cwd())
-        await use_in_command(home, SystemClock())
-        default = default_mode(has_adapter=known is not None, allows_commands=allow_commands)
-        mode = await choose(SandboxMode(sandbox) if sandbox else None, default, say)
+        await set_up_forge_token(home, SystemClock())
+        default = default_sandbox_mode(has_adapter=known is not None, allows_commands=allow_commands)
+        mode = await choose_sandbox_mode(SandboxMode(sandbox) if sandbox else None, default, print_message)
         for line in await check_agents([adapter], home.top, mode, SystemClock()):
-            say(line)
-        if warning := cost_warning(run_budget):
-            say(warning)
+            print_message(line)
+        if warning := warn_of_money_only_budget(run_budget):
+            print_message(warning)
         launcher = ProcessLauncher(
             adapter,
             home.folder / "logs",
             SystemClock(),
             seconds=timeout,
-            silence=None if known is None else SILENCE_SECONDS,
-            show=(lambda who, line: say(f"{who} | {line}")) if verbose else None,
+            silence=None if known is None else SILENCE_TIMEOUT_SECONDS,
+            show=(lambda who, line: print_message(f"{who} | {line}")) if verbose else None,
             allows_commands=allow_commands,
         )
-        team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
+        team = AgentTeam(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
         testing = EvidenceMode(evidence or (EvidenceMode.OFF if known is None else EvidenceMode.ON))
-        options = Options(
+        options = PoolOptions(
             lease,
             once,
             until_done,
@@ -190,15 +190,15 @@ def agent(
             memory=memory,
             run_budget=run_budget,
         )
-        working = asyncio.ensure_future(run_agents(home, [team], options, mode, say))
+        working = asyncio.ensure_future(run_agents(home, [team], options, mode, print_message))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working
 
     try:
-        succeeded = run(go())
+        succeeded = run_async_command(go())
     except asyncio.CancelledError:
         return  # by SIGTERM: a service that was stopped has not failed
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     if not succeeded:
         raise click.exceptions.Exit(1)

@@ -1,23 +1,23 @@
-"""The options of `swoosh up` and `swoosh agent` that say what their agents may run and use."""
+"""Defines the options of `swoosh up` and `swoosh agent` that limit the commands and resources of their agents."""
 
 from __future__ import annotations
 
 import click
 
-from cluster.agents.policy.attempts.memory import parse_size
-from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
+from cluster.agents.policy.attempts.memory import parse_memory_size
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.cli.usage import BudgetType
 
 
-def _size(_context: click.Context, _option: click.Parameter, value: str | None) -> int | None:
+def _parse_size_option(_context: click.Context, _option: click.Parameter, value: str | None) -> int | None:
     try:
-        return None if value is None else parse_size(value)
+        return None if value is None else parse_memory_size(value)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
 
 
 allow_commands_option = click.option(
-    ALLOW_COMMANDS,
+    ALLOW_COMMANDS_FLAG,
     is_flag=True,
     help="Let the agents run any command, except in a stranger's task. This makes --sandbox strict the default, and "
     "hides Docker and your cloud credentials from them. Default: the project's own tools, and local git commands.",
@@ -25,7 +25,7 @@ allow_commands_option = click.option(
 memory_option = click.option(
     "--memory",
     metavar="SIZE",
-    callback=_size,
+    callback=_parse_size_option,
     help="Start only as many attempts as fit into this much memory, such as 16GB. One always runs. Default: what "
     "the machine has free.",
 )

@@ -1,14 +1,14 @@
-"""``swoosh task answers``: the answers that the agents of every task get."""
+"""Implements ``swoosh task answers``, which lists and removes the answers that the agents of every task get."""
 
 from __future__ import annotations
 
 import click
 import msgspec
 
-from cluster.agents.policy.text import one_line
-from cluster.cli.board import accepted, ask, your_key
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import fail, say
+from cluster.agents.policy.text import to_one_line
+from cluster.cli.board import exit_unless_accepted, run_with_cluster, user_key_option
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
@@ -24,9 +24,9 @@ from swoosh.state import AnsweredQuestion
     help="Remove the answer with this number. May be repeated.",
 )
 @project_option
-@your_key
-@connected
-def answers(connection: Connection, project: str, key: Key, remove: tuple[int, ...]) -> None:
+@user_key_option
+@connection_options
+def answers(connection: CommandConnection, project: str, key: Key, remove: tuple[int, ...]) -> None:
     """List or remove the answers that every task gets.
 
     `swoosh task answer --for-all` adds one. Attempts that have begun keep what they were told.
@@ -36,17 +36,19 @@ def answers(connection: Connection, project: str, key: Key, remove: tuple[int, .
         board = Board(client, project)
         shared = (await board.excerpt()).board.rules.answers or ()
         if remove and max(remove) > len(shared):
-            fail(f"there is no answer {max(remove)}; `swoosh task answers` lists them")
+            exit_with_error(f"there is no answer {max(remove)}; `swoosh task answers` lists them")
         kept = [each for number, each in enumerate(shared, 1) if number not in remove]
         if remove:
-            accepted(await board.share_answers(kept))
+            exit_unless_accepted(await board.share_answers(kept))
         return kept
 
-    found = ask(connection, go, key)
-    if connection.as_json:
+    found = run_with_cluster(connection, go, key)
+    if connection.is_json_output:
         print_json(msgspec.to_builtins(found))
     elif found:
-        rows = [(str(number), one_line(each.question), one_line(each.answer)) for number, each in enumerate(found, 1)]
+        rows = [
+            (str(number), to_one_line(each.question), to_one_line(each.answer)) for number, each in enumerate(found, 1)
+        ]
         print_table(("NUMBER", "QUESTION", "ANSWER"), rows)
     else:
-        say("No answer applies to all tasks. `swoosh task answer --for-all` gives one.")
+        print_message("No answer applies to all tasks. `swoosh task answer --for-all` gives one.")

@@ -1,4 +1,7 @@
-"""``swoosh audit``: verifies the receipts of merges and changes in any clone. It needs no cluster and no network."""
+"""Implements ``swoosh audit``, which verifies the receipts of merges and changes in any clone.
+
+It needs no cluster and no network.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +14,17 @@ import msgspec
 
 from cluster.agents.home import find_home, read_trusted_keys
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.text import listed, one_line
+from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts import audit as audits
 from cluster.agents.receipts.comparing import read_repository_facts
 from cluster.agents.receipts.history import list_default_revisions, read_history
 from cluster.agents.receipts.text import format_audit
 from cluster.agents.receipts.trust import Trust, parse_trust
-from cluster.cli.errors import run
-from cluster.cli.messages import fail
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error
 from cluster.cli.output import output_option
 
-CANNOT_AUDIT = 2
+CANNOT_AUDIT_EXIT_CODE = 2
 
 
 @click.command(epilog="Example: swoosh audit origin/main..HEAD --strict")
@@ -70,23 +73,29 @@ def audit(
         )
 
     try:
-        trust, revisions, found = run(read())
+        trust, revisions, found = run_async_command(read())
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error), CANNOT_AUDIT)
+        exit_with_error(str(error), CANNOT_AUDIT_EXIT_CODE)
     if agent:
         found = audits.filter_by_agent(found, agent)
     if output == "json":
         trusted = {key: roles and sorted(roles) for key, roles in trust.items()}
-        _print_json({"revisions": revisions, "trusted": trusted, **msgspec.structs.asdict(found)})
+        _print_ascii_json({"revisions": revisions, "trusted": trusted, **msgspec.structs.asdict(found)})
     else:
         whose = f"the work of {agent} in " if agent else ""
-        click.echo(one_line(f"Audit of {whose}{', '.join(revisions)}, trusting {listed(list(trust), 3) or 'no key'}"))
+        click.echo(
+            to_one_line(
+                f"Audit of {whose}{', '.join(revisions)}, trusting {format_name_list(list(trust), 3) or 'no key'}"
+            )
+        )
         click.echo("\n".join(["", *format_audit(found, all_others=bool(agent))]))
     if not found.ok:
         raise click.exceptions.Exit(1)
 
 
-def _print_json(document: object) -> None:
-    """Print JSON in ASCII. Commits may have characters that JSON allows and a terminal would obey."""
+def _print_ascii_json(document: object) -> None:
+    """Print JSON in ASCII, because commits may contain control characters that JSON allows and a terminal would
+    interpret.
+    """
     text = msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
     click.echo(re.sub(r"[^\n -~]+", lambda found: json.dumps(found[0])[1:-1], text))

@@ -1,4 +1,4 @@
-"""What the commands about tasks, the merge queue and the target share."""
+"""Provides the helpers shared by the commands for tasks, the merge queue and the target branch."""
 
 from __future__ import annotations
 
@@ -11,85 +11,101 @@ import click
 
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.refusals import is_chart_too_old, why_not
-from cluster.cli.completion import task_ids
-from cluster.cli.connection import Connection
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
+from cluster.cli.completion import complete_task_id
+from cluster.cli.connection import CommandConnection
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.messages import fail
+from cluster.cli.messages import exit_with_error
 from cluster.cli.project_options import key_option
-from cluster.cli.queries import chart_in_force
+from cluster.cli.queries import fetch_active_chart
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.state import MergeQueue
 
-OLDER_CHART = (
+OLD_STATECHART_MESSAGE = (
     "this cluster runs an older statechart, which records neither checks nor the target's commit. An admin changes "
     "that by upgrading all nodes and then running `swoosh upgrade activate`"
 )
 
 T = TypeVar("T")
 
-your_key = key_option("Your key")
-task_argument = click.argument("task", shell_complete=task_ids)
+user_key_option = key_option("Your key")
+task_argument = click.argument("task", shell_complete=complete_task_id)
 
 
-def accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
-    """End the command unless the step was taken. ``until_upgraded`` is what to do if the statechart is too old."""
+def exit_unless_accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
+    """End the command unless the step was accepted.
+
+    ``until_upgraded`` is the advice to show if the statechart is too old.
+    """
     if not isinstance(outcome, Accepted):
         advice = f". Until then, {until_upgraded}" if until_upgraded and is_chart_too_old(outcome) else ""
-        fail(why_not(outcome) + advice)
+        exit_with_error(explain_unaccepted_step(outcome) + advice)
 
 
-def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
-    """Do a command's work. If the cluster is stopped and cannot be started from here, say so instead of waiting."""
-    if not connection.own_nodes and connection.is_stopped and not _is_up():
+def run_with_cluster(
+    connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None
+) -> T:
+    """Run ``work`` with a client. If the cluster is stopped and cannot be started from here, say so instead of
+    waiting.
+    """
+    if not connection.own_nodes and connection.is_stopped and not _is_swoosh_up_running():
         where = ", ".join(connection.endpoints)
-        fail(f"no cluster runs at {where}; start one with `swoosh up` in your repository, or with `swoosh dev`")
-    return connection.ask(work, key)
+        exit_with_error(
+            f"no cluster runs at {where}; start one with `swoosh up` in your repository, or with `swoosh dev`"
+        )
+    return connection.run_with_client(work, key)
 
 
-def ask_with_git(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key) -> T:
-    """As ``ask``, for work in the repository. Its errors say what to do, and end the command."""
+def run_with_cluster_and_git(
+    connection: CommandConnection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key
+) -> T:
+    """Run ``work`` as ``run_with_cluster`` does.
+
+    If it fails in the repository, end the command with the error's message.
+    """
     try:
-        return ask(connection, work, key)
+        return run_with_cluster(connection, work, key)
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-def _is_up() -> bool:
-    """Whether `swoosh up` runs for the repository here. It may be just starting."""
-    home = home_here()
+def _is_swoosh_up_running() -> bool:
+    """Return whether `swoosh up` is running, or just starting, for the current repository."""
+    home = find_current_home()
     return home is not None and home.is_up
 
 
-def home_here() -> Home | None:
-    """The repository around the present folder, if there is one."""
+def find_current_home() -> Home | None:
+    """Find the repository that contains the current folder. Return None if there is none."""
     try:
         return asyncio.run(find_home(Path.cwd()))
     except (RepositoryError, OSError):
         return None
 
 
-def users_home(command: str) -> Home:
-    """The repository around the present folder, for a command that only a person may run."""
-    from cluster.agents.local.background import refuse_agents
+def require_user_home(command: str) -> Home:
+    """Return the repository that contains the current folder. End the command if there is none, or if an agent runs
+    it.
+    """
+    from cluster.agents.local.background import reject_agent_callers
 
-    home = home_here()
+    home = find_current_home()
     if home is None:
-        fail(f"`swoosh {command}` needs the project's git repository; run it there")
+        exit_with_error(f"`swoosh {command}` needs the project's git repository; run it there")
     try:
-        refuse_agents(home, command)
+        reject_agent_callers(home, command)
     except PermissionError as error:
-        fail(str(error))
+        exit_with_error(str(error))
     asyncio.run(use_known_forge(home))
     return home
 
 
-async def records_merges(client: Client, queue: MergeQueue) -> bool:
-    """Whether the cluster's statechart records checks and the target's commit."""
-    return bool(queue.commit) or "TARGET_MOVED" in (await chart_in_force(client)).project.transitions
+async def does_chart_record_merges(client: Client, queue: MergeQueue) -> bool:
+    """Return whether the cluster's statechart records checks and the target's commit."""
+    return bool(queue.commit) or "TARGET_MOVED" in (await fetch_active_chart(client)).project.transitions
 
 
 def now_ms() -> int:
-    """The time, as the board counts it."""
+    """Return the current time in milliseconds, as the board counts it."""
     return SystemClock().wall_us() // 1000

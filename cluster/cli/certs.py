@@ -1,4 +1,4 @@
-"""``swoosh certs``: the certificates with which members recognise each other."""
+"""Implements ``swoosh certs``, which manages the certificates with which members authenticate each other."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ from pathlib import Path
 import click
 
 from cluster import config
-from cluster.cli.cluster_directory import refuse_while_replacing
-from cluster.cli.init import AUTHORITY_LIFE, CLOCK_SLACK
-from cluster.cli.keys import RECIPIENTS, replace
-from cluster.cli.messages import fail, need, say
-from cluster.cli.options import FOLDER
-from cluster.cli.output import output_option, show
+from cluster.cli.cluster_directory import refuse_during_authority_replacement
+from cluster.cli.init import AUTHORITY_LIFETIME, CLOCK_SKEW_ALLOWANCE
+from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER
+from cluster.cli.output import output_option, print_result
 from cluster.cli.replace_authority import replace_authority
 from cluster.config import Misconfigured
-from cluster.config.reader import read
+from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import KeyPair
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import PeerName
 
-_homes = click.argument("homes", nargs=-1, required=True, type=FOLDER, metavar="HOME...")
+_homes_argument = click.argument("homes", nargs=-1, required=True, type=EXISTING_FOLDER, metavar="HOME...")
 
 
 @click.group()
@@ -37,7 +37,7 @@ certs.add_command(replace_authority)
 
 
 @certs.command("list", epilog="Example: swoosh certs list my-cluster/node-1")
-@_homes
+@_homes_argument
 @output_option
 def list_(homes: tuple[Path, ...], output: str) -> None:
     """Show when the nodes' certificates expire.
@@ -45,20 +45,23 @@ def list_(homes: tuple[Path, ...], output: str) -> None:
     Each HOME is a node's directory. Exit 1 if a certificate expires within 30 days.
     """
     try:
-        rows = [row for home in homes for row in _expiries(home)]
+        rows = [row for home in homes for row in _iter_certificate_expiries(home)]
     except Misconfigured as error:
-        fail(str(error))
-    need(rows, f"there is no certificate in {', '.join(map(str, homes))}")
+        exit_with_error(str(error))
+    exit_if_nothing_to_check(rows, f"there is no certificate in {', '.join(map(str, homes))}")
     document = [dict(zip(("file", "expires", "days_left"), row, strict=True)) for row in rows]
-    show(output, document, ("FILE", "EXPIRES", "DAYS LEFT"), rows)
+    print_result(output, document, ("FILE", "EXPIRES", "DAYS LEFT"), rows)
     if any(days <= 30 for *_, days in rows):
         raise click.exceptions.Exit(1)
 
 
 @certs.command(epilog="Example: swoosh certs renew my-cluster/node-1 --authority my-cluster")
-@_homes
+@_homes_argument
 @click.option(
-    "--authority", required=True, type=FOLDER, help="The directory with ca.key and ca.crt, as swoosh init made it."
+    "--authority",
+    required=True,
+    type=EXISTING_FOLDER,
+    help="The directory with ca.key and ca.crt, as swoosh init made it.",
 )
 @click.option(
     "--days",
@@ -73,30 +76,32 @@ def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
     Each HOME is a node's directory. A running node reloads both within seconds.
     """
     try:
-        refuse_while_replacing(authority)
+        refuse_during_authority_replacement(authority)
         for home in homes:
-            until = _renew(home, authority, days)
-            say(f"{home.name} has a new certificate, valid until {until:%Y-%m-%d}.")
+            until = _renew_node_certificate(home, authority, days)
+            print_message(f"{home.name} has a new certificate, valid until {until:%Y-%m-%d}.")
     except (OSError, ValueError, SecretError, Misconfigured) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-def _renew(home: Path, authority: Path, days: int) -> datetime:
-    """Replace certificate and key, and the authority's certificate if it ends sooner. Returns when the new one expires.
+def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
+    """Replace the node's certificate and key, and the authority's certificate if it expires sooner.
 
-    Raises ValueError, and replaces nothing, if the node's own ``ca.crt`` does not trust the authority.
+    Return the new expiry.
+
+    Raise ValueError, and replace nothing, if the node's own ``ca.crt`` does not trust the authority.
     """
-    settings = config.load(home / "swoosh.toml")
+    settings = config.load_config(home / "swoosh.toml")
     trusted = settings.certificates / certificates.AUTHORITY
     issuer = KeyPair((authority / certificates.AUTHORITY).read_bytes(), (authority / "ca.key").read_bytes())
     now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
-    begin, until = now - CLOCK_SLACK, now + timedelta(days=days)
-    if until > certificates.not_after(issuer.certificate):
-        end = max(until, now + AUTHORITY_LIFE)
-        issuer = certificates.prolonged(issuer, settings.cluster_id, not_before=begin, not_after=end)
-        until = min(until, certificates.not_after(issuer.certificate))
+    begin, until = now - CLOCK_SKEW_ALLOWANCE, now + timedelta(days=days)
+    if until > certificates.get_latest_expiry(issuer.certificate):
+        end = max(until, now + AUTHORITY_LIFETIME)
+        issuer = certificates.extend_authority_validity(issuer, settings.cluster_id, not_before=begin, not_after=end)
+        until = min(until, certificates.get_latest_expiry(issuer.certificate))
     name = PeerName(settings.node_id, settings.cluster_id)
-    made = certificates.make_node(issuer, name, not_before=begin, not_after=until)
+    made = certificates.issue_node_certificate(issuer, name, not_before=begin, not_after=until)
     try:
         certificates.check_issuer(made.certificate, trusted)
     except ValueError as error:
@@ -104,25 +109,27 @@ def _renew(home: Path, authority: Path, days: int) -> datetime:
             f"{home.name} keeps its certificate: {error}. Give --authority the directory with the ca.key and ca.crt of "
             f"cluster {settings.cluster_id}"
         ) from None
-    recipients = secret_files.recipients_in(home / RECIPIENTS)
-    end_s = certificates.not_after(issuer.certificate).timestamp()
-    if certificates.expires_at(authority / certificates.AUTHORITY) < end_s:
+    recipients = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
+    end_s = certificates.get_latest_expiry(issuer.certificate).timestamp()
+    if certificates.read_expiry_time(authority / certificates.AUTHORITY) < end_s:
         with suppress(OSError):  # it may be write-protected, and its key can prolong it again
-            replace(authority / certificates.AUTHORITY, issuer.certificate)
-    if certificates.expires_at(trusted) < end_s:
-        replace(trusted, issuer.certificate + trusted.read_bytes())
-    replace(settings.certificates / config.TLS_KEY, secret_files.seal(made.key, recipients))
-    replace(settings.certificates / certificates.NODE, made.certificate, mode=0o644)
+            replace_file_keeping_owner(authority / certificates.AUTHORITY, issuer.certificate)
+    if certificates.read_expiry_time(trusted) < end_s:
+        replace_file_keeping_owner(trusted, issuer.certificate + trusted.read_bytes())
+    replace_file_keeping_owner(
+        settings.certificates / config.TLS_KEY_FILE_NAME, secret_files.encrypt_for_recipients(made.key, recipients)
+    )
+    replace_file_keeping_owner(settings.certificates / certificates.NODE, made.certificate, mode=0o644)
     return until
 
 
-def _expiries(home: Path) -> Iterator[tuple[str, str, int]]:
+def _iter_certificate_expiries(home: Path) -> Iterator[tuple[str, str, int]]:
     now_s = SystemClock().wall_us() // 1_000_000
     file = home / "swoosh.toml"
-    folder = home / read(file, None).file.peer.certificates if file.exists() else home
+    folder = home / read_config_file(file, None).file.peer.certificates if file.exists() else home
     for path in sorted(folder.glob("*.crt")):
         try:
-            until_s = certificates.expires_at(path)
+            until_s = certificates.read_expiry_time(path)
         except ValueError as error:
-            fail(f"{path}: {error}")
+            exit_with_error(f"{path}: {error}")
         yield str(path), f"{datetime.fromtimestamp(until_s, UTC):%Y-%m-%d}", (until_s - now_s) // 86_400

@@ -1,4 +1,6 @@
-"""``swoosh chart``: draws the statechart; with ``--live``, it marks the current phases of a project."""
+"""Implements ``swoosh chart``, which draws the statechart. With ``--live``, it marks the current phases of a
+project.
+"""
 
 from __future__ import annotations
 
@@ -6,17 +8,17 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import Connection, endpoint_option, token_option
-from cluster.cli.graphviz import NoGraphviz, svg
-from cluster.cli.messages import say
+from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.graphviz import GraphvizError, convert_dot_to_svg
+from cluster.cli.messages import print_message
 from cluster.cli.project_options import project_option
-from cluster.cli.queries import chart_in_force, state_of
+from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.config import packaged_chart
 from swoosh.chart import Chart
 from swoosh.client import Client
-from swoosh.drawing import Phases, to_dot, to_mermaid, to_svg
+from swoosh.drawing import ActivePhases, render_dot, render_mermaid, render_svg
 
-_LIVE_SECONDS = 5.0
+_LIVE_TIMEOUT_SECONDS = 5.0
 
 
 @click.command(epilog="Example: swoosh chart --live --project atlas --out atlas.svg")
@@ -36,30 +38,32 @@ _LIVE_SECONDS = 5.0
 def chart(form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: str | None) -> None:
     """Draw the statechart of this version; with --live, the cluster's active one."""
     if live:
-        machine, phases = Connection(endpoints, "json", _LIVE_SECONDS, token).ask(lambda client: _live(client, project))
+        machine, phases = CommandConnection(endpoints, "json", _LIVE_TIMEOUT_SECONDS, token).run_with_client(
+            lambda client: _fetch_chart_and_phases(client, project)
+        )
     else:
         machine, phases = packaged_chart(), {}
-    text = _drawn(form, machine, phases)
+    text = _render_chart(form, machine, phases)
     if out is None:
         click.echo(text, nl=False)
     else:
         out.write_text(text, encoding="utf-8")
 
 
-def _drawn(form: str, machine: Chart, phases: Phases) -> str:
+def _render_chart(form: str, machine: Chart, phases: ActivePhases) -> str:
     if form == "mermaid":
-        return to_mermaid(machine, phases)
-    text = to_dot(machine, phases)
+        return render_mermaid(machine, phases)
+    text = render_dot(machine, phases)
     if form == "dot":
         return text
     try:
-        return svg(text)
-    except NoGraphviz as error:
-        say(f"{error}. This is a plainer drawing.")
-        return to_svg(machine, phases)
+        return convert_dot_to_svg(text)
+    except GraphvizError as error:
+        print_message(f"{error}. This is a plainer drawing.")
+        return render_svg(machine, phases)
 
 
-async def _live(client: Client, project: str) -> tuple[Chart, Phases]:
-    """The statechart in force, and the phases of a project."""
-    state, machine = await state_of(client, project), await chart_in_force(client)
+async def _fetch_chart_and_phases(client: Client, project: str) -> tuple[Chart, ActivePhases]:
+    """Fetch the active statechart and the current phases of a project."""
+    state, machine = await fetch_state_or_exit(client, project), await fetch_active_chart(client)
     return machine, {region.lower(): body["Phase"] for region, body in state.projection.items() if "Phase" in body}

@@ -7,11 +7,11 @@ from enum import Enum
 
 import click
 
-from cluster.cli.messages import say
+from cluster.cli.messages import print_message
 
 
-class Choice(Enum):
-    """What the user can do, as the prompt shows it. The letter in brackets chooses it."""
+class PromptChoice(Enum):
+    """Lists the user's choices as the prompt shows them. Typing the letter in brackets selects a choice."""
 
     APPROVE = "[a]pprove"
     ALLOW_PUSH = "[p]ush it unapproved"
@@ -42,15 +42,15 @@ class Choice(Enum):
 
 
 def is_interactive() -> bool:
-    """Whether a person is there to answer questions."""
+    """Return whether both standard input and standard output are a terminal, so that a person can answer questions."""
     return sys.stdin.isatty() and sys.stdout.isatty()
 
 
-def choose(subject: str, *choices: Choice) -> Choice:
+def prompt_for_choice(subject: str, *choices: PromptChoice) -> PromptChoice:
     """Ask until the user has typed the letter of a choice. Quitting ends the command."""
     by_letter = {each.letter: each for each in choices}
     while (typed := click.prompt(f"{subject} - {', '.join(each.value for each in choices)}").lower()) not in by_letter:
-        say(f"Type one of {', '.join(by_letter)}, and then Enter.")
-    if by_letter[typed] == Choice.QUIT:
+        print_message(f"Type one of {', '.join(by_letter)}, and then Enter.")
+    if by_letter[typed] == PromptChoice.QUIT:
         raise click.exceptions.Exit
     return by_letter[typed]

@@ -1,4 +1,4 @@
-"""``swoosh clean``: shows the disk space that SWOOSH uses, and frees what is no longer needed."""
+"""Implements ``swoosh clean``, which shows the disk space that SWOOSH uses and removes unneeded data."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from rich.filesize import decimal
 
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER
-from cluster.cli.output import output_option, show
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER
+from cluster.cli.output import output_option, print_result
 from cluster.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
-    from cluster.agents.local.cleaning.items import Item
+    from cluster.agents.local.cleaning.items import CleanupItem
 
 
 @click.command(epilog="Example: swoosh clean --yes")
-@click.argument("repository", type=FOLDER, required=False)
+@click.argument("repository", type=EXISTING_FOLDER, required=False)
 @click.option("--yes", is_flag=True, help="Remove without asking.")
 @click.option("--unmerged", is_flag=True, help="Also remove what is listed as unmerged. That work is then lost.")
 @output_option
@@ -33,52 +33,60 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
     It asks first; without a terminal and without --yes, it only shows. It never removes the cluster's data, keys, or
     the work on unfinished tasks, and it may run beside `swoosh up`. `-o json` lists every path and ref.
     """
-    from cluster.agents.local.background import refuse_agents
-    from cluster.agents.local.cleaning.items import Use
-    from cluster.agents.local.cleaning.removal import remove, survey
+    from cluster.agents.local.background import reject_agent_callers
+    from cluster.agents.local.cleaning.items import Removability
+    from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_agreed_items
 
     try:
-        if home := _home(repository):
-            refuse_agents(home, "clean")
-        items = run(survey(home, SystemClock(), say))
-        _show(items, output)
-        if not unmerged and any(item.use is Use.UNMERGED for item in items):
-            say("What is listed as unmerged stays, unless you add --unmerged.")
-        chosen = [item for item in items if item.use is Use.UNNEEDED or (unmerged and item.use is Use.UNMERGED)]
-        if not _is_agreed(chosen, yes=yes):
+        if home := _find_home_to_clean(repository):
+            reject_agent_callers(home, "clean")
+        items = run_async_command(list_cleanup_items(home, SystemClock(), print_message))
+        _print_items(items, output)
+        if not unmerged and any(item.use is Removability.UNMERGED for item in items):
+            print_message("What is listed as unmerged stays, unless you add --unmerged.")
+        chosen = [
+            item
+            for item in items
+            if item.use is Removability.UNNEEDED or (unmerged and item.use is Removability.UNMERGED)
+        ]
+        if not _confirm_removal(chosen, yes=yes):
             return
-        removal = run(remove(home, SystemClock(), chosen))
+        removal = run_async_command(remove_agreed_items(home, SystemClock(), chosen))
     except (OSError, RepositoryError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     has_refs = any(part.startswith("refs/") for item in chosen for part in item.parts)
-    say(f"Removed {decimal(removal.size)}." + " The space of deleted refs is freed when `git gc` next runs." * has_refs)
+    print_message(
+        f"Removed {decimal(removal.size)}." + " The space of deleted refs is freed when `git gc` next runs." * has_refs
+    )
     if removal.failures:
-        fail("; ".join(removal.failures))
+        exit_with_error("; ".join(removal.failures))
 
 
-def _home(repository: Path | None) -> Home | None:
-    """The named repository, or else the one around the present folder, if there is one."""
+def _find_home_to_clean(repository: Path | None) -> Home | None:
+    """Find the named repository, or else the one that contains the current folder, if there is one."""
     try:
-        return run(find_home(repository or Path.cwd()))
+        return run_async_command(find_home(repository or Path.cwd()))
     except RepositoryError as error:
         if repository:
             raise
-        say(f"No repository is cleaned: {error}")
+        print_message(f"No repository is cleaned: {error}")
         return None
 
 
-def _show(items: Sequence[Item], output: str) -> None:
+def _print_items(items: Sequence[CleanupItem], output: str) -> None:
     document = [{"what": item.what, "use": item.use, "bytes": item.size, "parts": item.parts} for item in items]
     if items or output == "json":
-        show(output, document, ("USE", "SIZE", "WHAT"), [(item.use, decimal(item.size), item.what) for item in items])
+        print_result(
+            output, document, ("USE", "SIZE", "WHAT"), [(item.use, decimal(item.size), item.what) for item in items]
+        )
 
 
-def _is_agreed(chosen: Sequence[Item], *, yes: bool) -> bool:
+def _confirm_removal(chosen: Sequence[CleanupItem], *, yes: bool) -> bool:
     if not chosen:
-        say("There is nothing to remove.")
+        print_message("There is nothing to remove.")
         return False
     size, uses = decimal(sum(item.size for item in chosen)), " and ".join(dict.fromkeys(item.use for item in chosen))
     if yes or sys.stdin.isatty():
         return yes or click.confirm(f"Remove what is {uses} ({size})?", err=True)
-    say(f"Nothing was removed. With --yes, what is {uses} goes ({size}).")
+    print_message(f"Nothing was removed. With --yes, what is {uses} goes ({size}).")
     return False

@@ -1,7 +1,7 @@
-"""The directory that `swoosh init` made, as `swoosh member change` reads and extends it.
+"""Reads and extends, for `swoosh member change`, the directory that `swoosh init` made.
 
-A new node gets the configuration and the shared secrets of a present member, and keys, a certificate and a store of its
-own. Its directory appears in one step, so an interrupted command leaves all of it or nothing.
+A new node gets the configuration and the shared secrets of an existing member, and its own keys, certificate and store.
+Its directory appears atomically, so an interrupted command leaves all of it or nothing.
 """
 
 from __future__ import annotations
@@ -15,15 +15,21 @@ from pathlib import Path
 from typing import Any
 
 from cluster import config
-from cluster.cli.init import CERTIFICATE_LIFE, CLOCK_SLACK, PEER_PORT_OFFSET, summary, write_secrets
-from cluster.cli.keys import RECIPIENTS, replace
+from cluster.cli.init import (
+    CERTIFICATE_LIFETIME,
+    CLOCK_SKEW_ALLOWANCE,
+    PEER_PORT_OFFSET,
+    build_cluster_summary,
+    write_secrets,
+)
+from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.config import Address, Misconfigured, format_address
-from cluster.config.editing import with_keys
-from cluster.config.reader import read, read_toml
+from cluster.config.editing import set_toml_keys
+from cluster.config.reader import read_config_file, read_toml
 from cluster.integrity import store_files
-from cluster.network.node_list import SUMMARY
+from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.durable import DRAFT, sync_names, sync_tree
+from cluster.runtime.durable import DRAFT_SUFFIX, sync_directory, sync_tree
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.certificates import KeyPair
@@ -33,199 +39,245 @@ from cluster.security.tls import PeerName
 from swoosh import canonical
 from swoosh import text as text_file
 from swoosh.client import Key
-from swoosh.state import Members
+from swoosh.state import MembersRegion
 
-CONFIG = "swoosh.toml"
-NEXT_AUTHORITY = "ca-next.pem"
-"""The certificate and key of the next authority, while `swoosh certs replace-authority` is not finished."""
-_OWN_PATHS = ("key", "identity", "data", "snapshots")
-"""Keys that say where one node keeps its own files. A new node gets their defaults."""
-_LOOPBACK = ("127.0.0.1", "::1", "localhost")
+CONFIG_FILE_NAME = "swoosh.toml"
+NEXT_AUTHORITY_FILE = "ca-next.pem"
+"""This file holds the next authority's certificate and key until `swoosh certs replace-authority` has finished."""
+_NODE_PATH_KEYS = ("key", "identity", "data", "snapshots")
+"""These configuration keys say where one node keeps its own files. A new node gets their defaults."""
+_LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
-def refuse_while_replacing(directory: Path) -> None:
+def refuse_during_authority_replacement(directory: Path) -> None:
     """Raise Misconfigured if the authority in this directory must issue no more certificates."""
-    if (directory / NEXT_AUTHORITY).exists():
+    if (directory / NEXT_AUTHORITY_FILE).exists():
         raise Misconfigured(
             f"the certificate authority is being replaced; finish `swoosh certs replace-authority {directory}`"
         )
 
 
-def peer_address(http: Address) -> Address:
-    """Where the other nodes reach a node that serves callers at this address."""
+def derive_peer_address(http: Address) -> Address:
+    """Return the address at which other nodes reach a node that serves callers at ``http``."""
     return http[0], http[1] + PEER_PORT_OFFSET
 
 
 class ClusterDirectory:
-    """The files of all nodes, on the operator's machine. Methods raise Misconfigured, SecretError and OSError."""
+    """Manages the files of all nodes on the operator's machine.
+
+    Its methods raise Misconfigured, SecretError and OSError.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path
         try:
-            self._summary = json.loads((path / SUMMARY).read_bytes())
+            self._summary = json.loads((path / NODE_LIST_FILE_NAME).read_bytes())
             self.cluster_id: str = self._summary["cluster_id"]
-            self.urls: dict[str, str] = {each["id"]: self._url(each) for each in self._summary["nodes"]}
+            self.urls: dict[str, str] = {each["id"]: self._resolve_node_url(each) for each in self._summary["nodes"]}
         except (OSError, ValueError, LookupError, TypeError):
-            raise Misconfigured(f"{path} has no valid {SUMMARY}; name the directory that `swoosh init` made") from None
+            raise Misconfigured(
+                f"{path} has no valid {NODE_LIST_FILE_NAME}; name the directory that `swoosh init` made"
+            ) from None
 
-    def _url(self, row: Mapping[str, str]) -> str:
-        """The URL in a row of cluster.json, with https:// if the node no longer serves plain HTTP to everybody."""
+    def _resolve_node_url(self, row: Mapping[str, str]) -> str:
+        """Return the URL in a row of cluster.json, with https:// if the node no longer serves plain HTTP to
+        everybody.
+        """
         with suppress(Misconfigured):
-            if read(self.config_of(row["id"]), {}).file.http.plain_http != "anybody":
+            if read_config_file(self.get_config_path(row["id"]), {}).file.http.plain_http != "anybody":
                 return row["http"].replace("http://", "https://", 1)
         return row["http"]
 
-    def config_of(self, node: str) -> Path:
-        """A node's configuration file."""
-        return self.path / node / CONFIG
+    def get_config_path(self, node: str) -> Path:
+        """Return the path of a node's configuration file."""
+        return self.path / node / CONFIG_FILE_NAME
 
-    def has(self, node: str) -> bool:
-        """Whether a node's directory is here."""
-        return self.config_of(node).exists()
+    def has_node(self, node: str) -> bool:
+        """Return whether this directory contains the node's directory."""
+        return self.get_config_path(node).exists()
 
-    def first_of(self, nodes: Iterable[str]) -> str:
-        """The first of these members whose directory is here."""
-        for node in filter(self.has, nodes):
+    def find_first_local_member(self, nodes: Iterable[str]) -> str:
+        """Return the first of these members whose directory is in this one."""
+        for node in filter(self.has_node, nodes):
             return node
         raise Misconfigured(f"{self.path} has the directory of no member; copy one here, without its store")
 
-    def url_of(self, http: Address) -> str:
-        """The URL of a new node. It speaks TLS if the present ones do."""
+    def build_node_url(self, http: Address) -> str:
+        """Build the URL of a new node. It uses TLS if the existing nodes do."""
         return f"{next(iter(self.urls.values())).partition(':')[0]}://{format_address(http)}"
 
-    def made_urls(self, nodes: Iterable[str]) -> Iterator[str]:
-        """The URLs of those nodes that an earlier run has made. After the seal, they may be the only ones to answer."""
-        for node in nodes:
-            if node not in self.urls and self.has(node) and (peer := self._listed(node).get(node)):
-                yield self.url_of((peer[0], peer[1] - PEER_PORT_OFFSET))
+    def iter_new_node_urls(self, nodes: Iterable[str]) -> Iterator[str]:
+        """Yield the URLs of the nodes that an earlier run has created.
 
-    def addresses(self, node: str, members: Members) -> dict[str, Address]:
-        """The peer ports of the members, as one node knows them."""
+        After the seal, they may be the only ones that respond.
+        """
+        for node in nodes:
+            if node not in self.urls and self.has_node(node) and (peer := self._read_listed_members(node).get(node)):
+                yield self.build_node_url((peer[0], peer[1] - PEER_PORT_OFFSET))
+
+    def get_peer_addresses(self, node: str, members: MembersRegion) -> dict[str, Address]:
+        """Return the members' peer addresses, preferring those in one node's configuration."""
         known = {name: (each.host, each.port) for name, each in members.nodes.items() if each.host and each.port}
-        known |= self._listed(node)
+        known |= self._read_listed_members(node)
         return {name: known[name] for name in members.nodes if name in known}
 
-    def shared_secrets(self, node: str) -> list[str]:
-        """The keys of a node's configuration that name a sealed file, other than its own keys."""
-        return [key for key, path in self._named_paths(node) if _is_sealed(path)]
+    def list_shared_secrets(self, node: str) -> list[str]:
+        """List the configuration keys of a node that name a sealed file, except those for the node's own keys."""
+        return [key for key, path in self._iter_configured_paths(node) if _is_sealed(path)]
 
-    def secrets_elsewhere(self, node: str) -> list[str]:
-        """Those of them whose file is not in the node's directory here, so that a new node does not get it."""
-        return [key for key, path in self._named_paths(node) if _is_sealed(path) and not self._is_in(node, path)]
+    def list_external_secrets(self, node: str) -> list[str]:
+        """List the shared secrets whose file is not in the node's directory here, so that a new node does not get
+        it.
+        """
+        return [
+            key
+            for key, path in self._iter_configured_paths(node)
+            if _is_sealed(path) and not self._is_in_node_directory(node, path)
+        ]
 
-    def principal_of(self, node: str, http: Address) -> str:
-        """The key of a new node that an earlier run has made for this address."""
-        file, home = read(self.config_of(node), {}).file, self.path / node
-        if (file.cluster_id, file.node, self._listed(node).get(node)) != (self.cluster_id, node, peer_address(http)):
+    def read_node_principal(self, node: str, http: Address) -> str:
+        """Read the public key of a new node that an earlier run has created for this address."""
+        file, home = read_config_file(self.get_config_path(node), {}).file, self.path / node
+        if (file.cluster_id, file.node, self._read_listed_members(node).get(node)) != (
+            self.cluster_id,
+            node,
+            derive_peer_address(http),
+        ):
             raise Misconfigured(f"{home} was made for another address or cluster; remove it, or choose another name")
-        return NodeKey.of(certificates.private_key(self._vault(node).open(home / file.key), file.key)).principal
+        return NodeKey.from_private_key(
+            certificates.parse_private_key(self._open_vault(node).decrypt_file(home / file.key), file.key)
+        ).principal
 
     def make_node(self, node: str, http: Address, key: Key, *, like: str, members: Mapping[str, Address]) -> None:
-        """Make the directory of a new node, configured like a present member."""
-        draft = self.path / f".{node}{DRAFT}"
+        """Create the directory of a new node, configured like the existing member ``like``."""
+        draft = self.path / f".{node}{DRAFT_SUFFIX}"
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir(mode=0o700)
         try:
             self._write_keys(draft, node, key, like)
             self._copy_named_files(draft, like)
             self._write_store(draft, node, http, members)
-            text = with_keys(self._text(like), "", {"node": node, **dict.fromkeys(_OWN_PATHS)})
-            text = with_keys(text, "http", {"listen": _listen(http)})
-            text = with_keys(text, "peer", {"listen": _listen(peer_address(http)), "certificates": None})
-            replace(draft / CONFIG, _with_members(text, members).encode())
+            text = set_toml_keys(self._read_config_text(like), "", {"node": node, **dict.fromkeys(_NODE_PATH_KEYS)})
+            text = set_toml_keys(text, "http", {"listen": _format_listen_address(http)})
+            text = set_toml_keys(
+                text, "peer", {"listen": _format_listen_address(derive_peer_address(http)), "certificates": None}
+            )
+            replace_file_keeping_owner(draft / CONFIG_FILE_NAME, _replace_members_section(text, members).encode())
             sync_tree(draft)
             draft.rename(self.path / node)
-            sync_names(self.path)
+            sync_directory(self.path)
         finally:
             shutil.rmtree(draft, ignore_errors=True)
 
-    def list_members(self, node: str, members: Mapping[str, Address]) -> None:
-        """Write `[members]` in a node's configuration."""
-        if self._listed(node) != members:
-            replace(self.config_of(node), _with_members(self._text(node), members).encode())
+    def write_members_section(self, node: str, members: Mapping[str, Address]) -> None:
+        """Write the `[members]` section of a node's configuration."""
+        if self._read_listed_members(node) != members:
+            replace_file_keeping_owner(
+                self.get_config_path(node), _replace_members_section(self._read_config_text(node), members).encode()
+            )
 
-    def record(self, members: Members) -> None:
-        """Let the members' configurations and cluster.json name exactly these members."""
-        for node in filter(self.has, members.nodes):
-            self.list_members(node, self.addresses(node, members))
+    def record_members(self, members: MembersRegion) -> None:
+        """Update the members' configurations and cluster.json to name exactly these members."""
+        for node in filter(self.has_node, members.nodes):
+            self.write_members_section(node, self.get_peer_addresses(node, members))
         rows = {each["id"]: each for each in self._summary["nodes"] if each["id"] in members.nodes}
         for name, each in members.nodes.items():
             if name not in rows and each.host and each.port:
                 http = (each.host, each.port - PEER_PORT_OFFSET)
-                [row] = summary(self.cluster_id, {name: (http, peer_address(http))})["nodes"]
-                rows[name] = row | {"http": self.url_of(http)}
+                [row] = build_cluster_summary(self.cluster_id, {name: (http, derive_peer_address(http))})["nodes"]
+                rows[name] = row | {"http": self.build_node_url(http)}
         self._summary["nodes"] = [rows[name] for name in sorted(rows)]
-        self.urls = {name: self._url(rows[name]) for name in sorted(rows)}
-        replace(self.path / SUMMARY, canonical.encode(self._summary))
+        self.urls = {name: self._resolve_node_url(rows[name]) for name in sorted(rows)}
+        replace_file_keeping_owner(self.path / NODE_LIST_FILE_NAME, canonical.encode(self._summary))
 
-    def _text(self, node: str) -> str:
-        return text_file.decode(self.config_of(node).read_bytes())
+    def _read_config_text(self, node: str) -> str:
+        return text_file.decode_text_file(self.get_config_path(node).read_bytes())
 
-    def _listed(self, node: str) -> dict[str, Address]:
-        return {name: config.parse_address(text) for name, text in read(self.config_of(node), {}).file.members.items()}
+    def _read_listed_members(self, node: str) -> dict[str, Address]:
+        return {
+            name: config.parse_address(text)
+            for name, text in read_config_file(self.get_config_path(node), {}).file.members.items()
+        }
 
-    def _vault(self, node: str) -> Vault:
+    def _open_vault(self, node: str) -> Vault:
         own = self.path / node / "age.key"
         return Vault(own if own.exists() else self.path / "offline.key")
 
     def _write_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
-        refuse_while_replacing(self.path)
+        refuse_during_authority_replacement(self.path)
         if not (self.path / "ca.key").exists():
             raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
         issuer = KeyPair(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
         now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
-        until = min(now + CERTIFICATE_LIFE, certificates.not_after(issuer.certificate))
+        until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(issuer.certificate))
         if until <= now:
             raise Misconfigured(f"{trusted} has expired; `swoosh certs renew` prolongs it")
         name = PeerName(node, self.cluster_id)
-        made = certificates.make_node(issuer, name, not_before=now - CLOCK_SLACK, not_after=until)
-        certificates.write_node(home, issuer.certificate, made)
-        write_secrets(home, self._spare_recipients(like), {config.TLS_KEY: made.key, "node.pem.age": key.pem()})
+        made = certificates.issue_node_certificate(issuer, name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until)
+        certificates.write_node_certificates(home, issuer.certificate, made)
+        write_secrets(
+            home, self._list_spare_recipients(like), {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()}
+        )
 
-    def _spare_recipients(self, like: str) -> list[str]:
-        """Who can decrypt a member's secrets besides that member, which must not be able to read a new node's keys."""
-        vault = self._vault(like)
+    def _list_spare_recipients(self, like: str) -> list[str]:
+        """List the recipients of a member's secrets, except that member, which must not be able to read a new
+        node's keys.
+        """
+        vault = self._open_vault(like)
         if vault.path.parent == self.path:
-            return [vault.recipient()]
-        return [each for each in secret_files.recipients_in(self.path / like / RECIPIENTS) if each != vault.recipient()]
+            return [vault.read_recipient()]
+        return [
+            each
+            for each in secret_files.read_recipients_file(self.path / like / RECIPIENTS_FILE_NAME)
+            if each != vault.read_recipient()
+        ]
 
     def _copy_named_files(self, home: Path, like: str) -> None:
-        recipients = secret_files.recipients_in(home / RECIPIENTS)
-        for path in {path for _, path in self._named_paths(like) if self._is_in(like, path)}:
+        recipients = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
+        for path in {path for _, path in self._iter_configured_paths(like) if self._is_in_node_directory(like, path)}:
             copy = home / path.relative_to(self.path / like)
             copy.parent.mkdir(parents=True, exist_ok=True)
             if copy.exists():
                 continue
-            if secret_files.is_sealed(path):
-                secret_files.write_private(copy, secret_files.seal(self._vault(like).open(path), recipients))
+            if secret_files.is_encrypted_file(path):
+                secret_files.write_private_file(
+                    copy, secret_files.encrypt_for_recipients(self._open_vault(like).decrypt_file(path), recipients)
+                )
             else:
                 shutil.copy(path, copy)
 
     def _write_store(self, home: Path, node: str, http: Address, members: Mapping[str, Address]) -> None:
-        """A store that has no vote until the seal names it. The default configuration is enough for that, and unlike
-        the node's own it names no file that only the node's machine has."""
-        text = config.render(node=node, cluster_id=self.cluster_id, http=http, peer=members[node], members=members)
-        replace(home / CONFIG, text.encode(), mode=0o644)
-        settings = config.load(home / CONFIG, {})
-        store_files.create_store(settings, settings.genesis(), config.packaged_chart(), SystemEntropy(), rejoining=True)
+        """Create a store that has no vote until the seal names it.
 
-    def _named_paths(self, node: str) -> Iterator[tuple[str, Path]]:
-        """Every text in a node's configuration that could name a shared file, with its key."""
-        for key, text in _texts(read_toml(self.config_of(node))):
-            if key not in _OWN_PATHS:
+        Use the default configuration, which is enough for that and, unlike the node's own, names no file that exists
+        only on the node's machine.
+        """
+        text = config.render_config_file(
+            node=node, cluster_id=self.cluster_id, http=http, peer=members[node], members=members
+        )
+        replace_file_keeping_owner(home / CONFIG_FILE_NAME, text.encode(), mode=0o644)
+        settings = config.load_config(home / CONFIG_FILE_NAME, {})
+        store_files.create_store(
+            settings, settings.load_genesis(), config.packaged_chart(), SystemEntropy(), rejoining=True
+        )
+
+    def _iter_configured_paths(self, node: str) -> Iterator[tuple[str, Path]]:
+        """Yield the key and the path for every string in a node's configuration that could name a shared file."""
+        for key, text in _iter_toml_strings(read_toml(self.get_config_path(node))):
+            if key not in _NODE_PATH_KEYS:
                 yield key, self.path / node / text
 
-    def _is_in(self, node: str, path: Path) -> bool:
+    def _is_in_node_directory(self, node: str, path: Path) -> bool:
         home = self.path / node
         return path.is_relative_to(home) and ".." not in path.relative_to(home).parts and _is_file(path)
 
 
-def _texts(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+def _iter_toml_strings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
     for name, value in table.items():
         for each in value if isinstance(value, list) else [value]:
             if isinstance(each, dict):
-                yield from _texts(each, f"{prefix}{name}.")
+                yield from _iter_toml_strings(each, f"{prefix}{name}.")
             elif isinstance(each, str):
                 yield prefix + name, each
 
@@ -238,15 +290,15 @@ def _is_file(path: Path) -> bool:
 
 
 def _is_sealed(path: Path) -> bool:
-    return path.suffix == ".age" or (_is_file(path) and secret_files.is_sealed(path))
+    return path.suffix == ".age" or (_is_file(path) and secret_files.is_encrypted_file(path))
 
 
-def _listen(address: Address) -> str:
-    return format_address(address if address[0] in _LOOPBACK else ("", address[1]))
+def _format_listen_address(address: Address) -> str:
+    return format_address(address if address[0] in _LOOPBACK_HOSTS else ("", address[1]))
 
 
-def _with_members(text: str, members: Mapping[str, Address]) -> str:
-    without = with_keys(text, "members", dict.fromkeys(text_file.parse_toml(text)["members"]))
-    return with_keys(
+def _replace_members_section(text: str, members: Mapping[str, Address]) -> str:
+    without = set_toml_keys(text, "members", dict.fromkeys(text_file.parse_toml(text)["members"]))
+    return set_toml_keys(
         without, "members", {name: format_address(members[name]) for name in sorted(members, reverse=True)}
     )

@@ -1,7 +1,7 @@
-"""``swoosh council``: sign votes as an elector, and turn votes into a proposal.
+"""Implements ``swoosh council``, which signs an elector's votes and turns votes into a proposal.
 
 The command computes the hash of the member set itself, from the claims in the cluster, and shows the members before it
-uses the key. A vote may be passed on in any way: it is valid only for one election and one member set.
+uses the key. A vote may be passed on in any way, since it is valid only for one election and one member set.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from typing import Any, NamedTuple
 import click
 import msgspec
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import UNKNOWN_EXIT
-from cluster.cli.hmmm import hand_in
-from cluster.cli.messages import fail, say
-from cluster.cli.options import Command, yes_option
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.cli.hmmm import submit_hmmm_message
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import CommandFunction, yes_option
 from cluster.cli.project_options import key_option, project_option
-from cluster.cli.propose import Step, signs
-from cluster.cli.queries import state_of
+from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.queries import fetch_state_or_exit
 from cluster.providers.hmmm_votes import VOTE, build_certificate_inputs, is_signed, parse_message
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
@@ -31,8 +31,8 @@ from swoosh.errors import Malformed
 from swoosh.outcome import Refused
 from swoosh.principal import normalise
 from swoosh.proposal import CLUSTER
-from swoosh.quorum import APPROVE, EJECT, Vote
-from swoosh.regions.council import Poll, poll
+from swoosh.quorum import APPROVE_MOTION, EJECT_MOTION_PREFIX, SubmittedVote
+from swoosh.regions.council import CouncilPoll, build_poll
 from swoosh.state import Council, Identity
 
 
@@ -41,60 +41,64 @@ def council() -> None:
     """Elect a council (a team of agents with fixed roles), or remove members."""
 
 
-def _motion(command: Command) -> Command:
-    """--motion and --project."""
+def _motion_options(command: CommandFunction) -> CommandFunction:
+    """Add the options --motion and --project to a command."""
     option = click.option(
-        "--motion", default=APPROVE, show_default=True, help="What is voted on: approve, eject:ROLE, or reelect."
+        "--motion", default=APPROVE_MOTION, show_default=True, help="What is voted on: approve, eject:ROLE, or reelect."
     )
     return option(project_option(command))
 
 
 @council.command(epilog="Example: swoosh council vote --project atlas --key elector.pem --post")
-@_motion
+@_motion_options
 @click.option(
     "--out", "--to", "to", type=click.Path(dir_okay=False, path_type=Path), help="Write the vote here, not to stdout."
 )
 @click.option("--post", is_flag=True, help="Send the vote to the cluster's leader instead.")
 @yes_option
 @key_option("An elector's key")
-@connected
-def vote(connection: Connection, motion: str, project: str, to: Path | None, post: bool, yes: bool, key: Key) -> None:
+@connection_options
+def vote(
+    connection: CommandConnection, motion: str, project: str, to: Path | None, post: bool, yes: bool, key: Key
+) -> None:
     """Sign a vote as an elector.
 
     You can vote to approve the agents that have claimed the roles, to eject the member who has ROLE, or to elect the
     whole council again. The vote is a message in JSON. Pass it to `swoosh council certify`, or to POST /hmmm/messages
     of any node.
     """
-    asked = _asked(connection, project, motion)
+    asked = _fetch_poll(connection, project, motion)
     if key.principal not in asked.poll.electors:
-        fail(f"{key.principal} is not an elector of election {asked.poll.election} of {project}")
-    _show(asked.poll)
+        exit_with_error(f"{key.principal} is not an elector of election {asked.poll.election} of {project}")
+    _print_poll(asked.poll)
     if not yes:
         click.confirm(f"Sign {motion}?", abort=True, err=True)
-    message = asked.message(key)
+    message = asked.sign_vote_message(key)
     if post:
-        _, became, reason = connection.ask(lambda client: hand_in(client, message))
-        say(f"{became}: {reason}")
+        _, became, reason = connection.run_with_client(lambda client: submit_hmmm_message(client, message))
+        print_message(f"{became}: {reason}")
         if became == "unknown":
-            fail("the leader may or may not have the vote; send it again", UNKNOWN_EXIT)
+            exit_with_error("the leader may or may not have the vote; send it again", UNKNOWN_OUTCOME_EXIT_CODE)
         if became == "refused":
-            fail("the leader did not accept the vote")
+            exit_with_error("the leader did not accept the vote")
     elif to is not None:
         to.write_bytes(message + b"\n")
-        say(f"The vote is in {to}.")
+        print_message(f"The vote is in {to}.")
     else:
         click.echo(message)
 
 
-@signs(
+@signing_command(
     council,
     "The key of a proposer or operator",
     epilog="Example: swoosh council certify --project atlas --key operator.pem",
 )
-@_motion
+@_motion_options
 @click.argument("files", nargs=-1, type=click.Path(exists=True, dir_okay=False, allow_dash=True))
 @click.option("--reason", default="", help="The reason to record, for eject:ROLE and reelect.")
-def certify(connection: Connection, motion: str, project: str, files: tuple[str, ...], reason: str) -> Step:
+def certify(
+    connection: CommandConnection, motion: str, project: str, files: tuple[str, ...], reason: str
+) -> StepToSign:
     """Count the votes, and propose what they decide.
 
     It checks the votes in FILES (one on each line; - is standard input), or those that the leader has collected, and
@@ -102,31 +106,35 @@ def certify(connection: Connection, motion: str, project: str, files: tuple[str,
 
     Exit 1 if there are too few votes; otherwise as `swoosh propose`.
     """
-    if motion != APPROVE and not reason:
+    if motion != APPROVE_MOTION and not reason:
         raise click.UsageError(f"--reason: say why {motion}")
-    asked = _asked(connection, project, motion)
-    votes = list(_votes(_lines(files))) if files else _gathered(connection, project, motion)
-    _show(asked.poll)
-    good = asked.good(votes)
+    asked = _fetch_poll(connection, project, motion)
+    votes = (
+        list(_parse_votes(_read_nonblank_lines(files)))
+        if files
+        else _fetch_collected_votes(connection, project, motion)
+    )
+    _print_poll(asked.poll)
+    good = asked.filter_valid_votes(votes)
     for name in asked.poll.electors:
         if name not in good:
-            say(f"  no vote of {name}")
+            print_message(f"  no vote of {name}")
     if len(good) < asked.poll.threshold:
-        fail(f"{len(good)} of {len(asked.poll.electors)} electors voted; {asked.poll.threshold} are needed")
-    return _result(asked.poll, list(good.values()), reason)
+        exit_with_error(f"{len(good)} of {len(asked.poll.electors)} electors voted; {asked.poll.threshold} are needed")
+    return _build_result_step(asked.poll, list(good.values()), reason)
 
 
 # --- what is voted on -------------------------------------------------------------------------------------------------
 
 
-class Asked(NamedTuple):
-    """The question that electors vote on, in one cluster."""
+class ClusterPoll(NamedTuple):
+    """Holds the question that electors vote on, and the id of its cluster."""
 
     cluster_id: str
-    poll: Poll
+    poll: CouncilPoll
 
-    def message(self, key: Key) -> bytes:
-        """The elector's vote, as a message."""
+    def sign_vote_message(self, key: Key) -> bytes:
+        """Sign an elector's vote, and encode it as a message."""
         asked = self.poll
         ballot = {
             "cluster_id": self.cluster_id,
@@ -140,18 +148,18 @@ class Asked(NamedTuple):
         data = {**ballot, "voter": key.principal, "signature": signature}
         return canonical.encode({"type": VOTE, "from": key.principal, "timestamp": now.isoformat(), "data": data})
 
-    def good(self, votes: Iterable[Vote]) -> dict[str, Vote]:
-        """The valid votes, by voter. For each of the others, a message says why it does not count."""
-        found: dict[str, Vote] = {}
+    def filter_valid_votes(self, votes: Iterable[SubmittedVote]) -> dict[str, SubmittedVote]:
+        """Return the valid votes by voter. For each other vote, print why it does not count."""
+        found: dict[str, SubmittedVote] = {}
         for each in votes:
-            fault = self._fault(each)
+            fault = self._explain_invalid_vote(each)
             if fault is None:
                 found[normalise(each.voter)] = each
             else:
-                say(f"  not counted, {each.voter}: {fault}")
+                print_message(f"  not counted, {each.voter}: {fault}")
         return found
 
-    def _fault(self, vote: Vote) -> str | None:
+    def _explain_invalid_vote(self, vote: SubmittedVote) -> str | None:
         if (vote.cluster_id, vote.project, vote.vote) != (self.cluster_id, self.poll.project, self.poll.motion):
             return f"it is for {vote.vote} in {vote.project} of {vote.cluster_id}"
         objection = self.poll.objection(vote)
@@ -160,64 +168,74 @@ class Asked(NamedTuple):
         return None if is_signed(vote) else "the signature is not the voter's over this ballot"
 
 
-def _asked(connection: Connection, project: str, motion: str) -> Asked:
-    """Work out the question from the cluster's election, claims and identities."""
+def _fetch_poll(connection: CommandConnection, project: str, motion: str) -> ClusterPoll:
+    """Derive the question to vote on from the cluster's election, claims and identities."""
 
     async def read(client: Client) -> tuple[str, State, State]:
-        identities, held = await state_of(client, CLUSTER, "Identities"), await state_of(client, project, "Council")
+        identities, held = (
+            await fetch_state_or_exit(client, CLUSTER, "Identities"),
+            await fetch_state_or_exit(client, project, "Council"),
+        )
         return (await client.health())["cluster_id"], identities, held
 
-    cluster_id, identities, held = connection.ask(read)
+    cluster_id, identities, held = connection.run_with_client(read)
     known = msgspec.convert(identities.projection["Identities"]["Entries"], dict[str, Identity])
     region = msgspec.convert(held.projection["Council"], Council)
-    found = poll(project, region, motion, known.get)
+    found = build_poll(project, region, motion, known.get)
     if isinstance(found, Refused):
-        fail(found.reasons[0])
-    if motion != APPROVE and found.member_set_hash != region.member_set_hash:
-        fail(f"the cluster says that {region.member_set_hash} is seated; its members hash to {found.member_set_hash}")
-    return Asked(cluster_id, found)
+        exit_with_error(found.reasons[0])
+    if motion != APPROVE_MOTION and found.member_set_hash != region.member_set_hash:
+        exit_with_error(
+            f"the cluster says that {region.member_set_hash} is seated; its members hash to {found.member_set_hash}"
+        )
+    return ClusterPoll(cluster_id, found)
 
 
-def _show(asked: Poll) -> None:
+def _print_poll(asked: CouncilPoll) -> None:
     """Show the members that the motion concerns, and the hash computed here."""
-    say(f"{asked.motion} in election {asked.election} of {asked.project}, about {asked.member_set_hash or 'nothing'}:")
+    print_message(
+        f"{asked.motion} in election {asked.election} of {asked.project}, about {asked.member_set_hash or 'nothing'}:"
+    )
     for member in asked.members:
-        say(f"  {member.role}: {member.agent}, {member.principal}")
+        print_message(f"  {member.role}: {member.agent}, {member.principal}")
     for role in asked.lacking:
-        say(f"  {role}: not claimed yet, so it cannot be filled")
+        print_message(f"  {role}: not claimed yet, so it cannot be filled")
 
 
 # --- votes ------------------------------------------------------------------------------------------------------------
 
 
-def _lines(files: Iterable[str]) -> Iterator[bytes]:
+def _read_nonblank_lines(files: Iterable[str]) -> Iterator[bytes]:
     for name in files:
         with click.open_file(name, "rb") as file:
             yield from (line for line in file.read().splitlines() if line.strip())
 
 
-def _votes(lines: Iterable[bytes]) -> Iterator[Vote]:
-    """The votes among the messages, one a line. Other messages are skipped."""
+def _parse_votes(lines: Iterable[bytes]) -> Iterator[SubmittedVote]:
+    """Parse one message per line, and yield the votes. Skip other messages."""
     for line in lines:
         try:
             found = parse_message(canonical.parse(line, "message"))
         except Malformed as error:
-            say(f"  not counted: {error}")
+            print_message(f"  not counted: {error}")
             continue
-        if isinstance(found, Vote):
+        if isinstance(found, SubmittedVote):
             yield found
 
 
-def _gathered(connection: Connection, project: str, motion: str) -> list[Vote]:
-    answer = connection.ask(lambda client: client.get("/council/votes", project=project))
-    votes = msgspec.convert(answer["votes"], list[Vote])
+def _fetch_collected_votes(connection: CommandConnection, project: str, motion: str) -> list[SubmittedVote]:
+    answer = connection.run_with_client(lambda client: client.get("/council/votes", project=project))
+    votes = msgspec.convert(answer["votes"], list[SubmittedVote])
     return [each for each in votes if each.vote == motion]
 
 
-def _result(asked: Poll, votes: list[Vote], reason: str) -> Step:
-    """The result as a step. The idempotency key names the election, so a repeated proposal changes nothing."""
-    about: dict[str, Any] = {"threshold": asked.threshold} if asked.motion == APPROVE else {"reason": reason}
-    if asked.motion.startswith(EJECT):
-        about["role"] = asked.motion.removeprefix(EJECT)
+def _build_result_step(asked: CouncilPoll, votes: list[SubmittedVote], reason: str) -> StepToSign:
+    """Build the step that records the result.
+
+    Its idempotency key names the election, so a repeated proposal changes nothing.
+    """
+    about: dict[str, Any] = {"threshold": asked.threshold} if asked.motion == APPROVE_MOTION else {"reason": reason}
+    if asked.motion.startswith(EJECT_MOTION_PREFIX):
+        about["role"] = asked.motion.removeprefix(EJECT_MOTION_PREFIX)
     inputs = {**build_certificate_inputs(asked, votes), **about}
-    return Step(asked.transition, inputs, asked.project, idem_key=f"certify:{asked.transition}:{asked.election}")
+    return StepToSign(asked.transition, inputs, asked.project, idem_key=f"certify:{asked.transition}:{asked.election}")

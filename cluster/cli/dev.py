@@ -1,4 +1,4 @@
-"""``swoosh dev``: a cluster for trying SWOOSH and for developing its callers, in one command.
+"""Implements ``swoosh dev``, which runs a cluster for trying SWOOSH and for developing its clients.
 
 ``dev_folder`` makes its files, ``dev_cluster`` runs it, and ``cluster.agents.local.dev_record`` lets commands find it.
 """
@@ -9,20 +9,20 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.local.dev_record import NAME
+from cluster.agents.local.dev_record import DEV_CLUSTER_NAME
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.cli import dev_cluster
-from cluster.cli.dev_cluster import RESTARTS, DevCluster
-from cluster.cli.dev_folder import NODES
-from cluster.cli.errors import run
-from cluster.cli.init import PEER_PORT_OFFSET, PORT_MAX
-from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_taken
-from cluster.cli.messages import fail, say
+from cluster.cli.dev_cluster import DEV_RESTART_POLICY, DevCluster
+from cluster.cli.dev_folder import DEV_NODE_COUNT
+from cluster.cli.errors import run_async_command
+from cluster.cli.init import MAX_PORT, PEER_PORT_OFFSET
+from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_taken
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.process import stop_signal
-from swoosh.text import legible
+from cluster.runtime.process import catch_stop_signals
+from swoosh.text import replace_unprintable
 
-_GREETING = """\
+_GREETING_TEMPLATE = """\
 SWOOSH is ready, with three nodes and the helper. Ctrl-C stops it.
 
   Page       {first}/
@@ -38,7 +38,7 @@ In another terminal, create a project with a signed step, read it on a route of 
 
 Commands need `--cluster {name}` only where they would use another cluster.
 """
-_WHERE_IT_WRITES = (
+_WRITE_ACCESS_HINT = (
     "`swoosh dev` must be able to write to ~/.config, and to ~/.local/state or the folder of --data. "
     "XDG_CONFIG_HOME and XDG_STATE_HOME name other places"
 )
@@ -52,7 +52,7 @@ _WHERE_IT_WRITES = (
 )
 @click.option(
     "--port",
-    type=click.IntRange(1024, PORT_MAX - PEER_PORT_OFFSET - NODES + 1),
+    type=click.IntRange(1024, MAX_PORT - PEER_PORT_OFFSET - DEV_NODE_COUNT + 1),
     help="The port of node 1. The other two get the next ones, and each also needs the port that is 100 higher. "
     "Default: 8101, or the next free ones.",
 )
@@ -72,31 +72,33 @@ def dev(data: Path | None, port: int | None, kill_leader: bool) -> None:
         raise click.UsageError("--kill-leader finds the running cluster by itself; leave out --data and --port")
     try:
         if kill_leader:
-            leader = run(dev_cluster.kill_leader(SystemClock()))
-            click.echo(f"Killed the leader, {leader}. It starts again in {RESTARTS.pause_seconds:g} s.")
+            leader = run_async_command(dev_cluster.kill_leader(SystemClock()))
+            click.echo(f"Killed the leader, {leader}. It starts again in {DEV_RESTART_POLICY.pause_seconds:g} s.")
         else:
-            run(_serve(data, port))
+            run_async_command(_run_dev_cluster(data, port))
     except OSError as error:
-        fail(f"{error.filename}: {error.strerror}. {_WHERE_IT_WRITES}" if error.filename else str(error))
+        exit_with_error(f"{error.filename}: {error.strerror}. {_WRITE_ACCESS_HINT}" if error.filename else str(error))
     except (ServiceFailed, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-async def _serve(data: Path | None, port: int | None) -> None:
-    stopped = stop_signal()
-    with dev_cluster.opened(data, port, SystemClock(), say) as cluster:
-        say("Starting three nodes. This takes a few seconds.")
-        await cluster.run(stopped, lambda: _greet(cluster, is_kept=data is not None))
+async def _run_dev_cluster(data: Path | None, port: int | None) -> None:
+    stopped = catch_stop_signals()
+    with dev_cluster.open_dev_cluster(data, port, SystemClock(), print_message) as cluster:
+        print_message("Starting three nodes. This takes a few seconds.")
+        await cluster.run(stopped, lambda: _print_greeting(cluster, is_kept=data is not None))
 
 
-def _greet(cluster: DevCluster, *, is_kept: bool) -> None:
-    text = _GREETING.format(
+def _print_greeting(cluster: DevCluster, *, is_kept: bool) -> None:
+    text = _GREETING_TEMPLATE.format(
         first=cluster.endpoints[0],
         endpoints=" ".join(cluster.endpoints),
-        folder=legible(str(cluster.folder)),
+        folder=replace_unprintable(str(cluster.folder)),
         fate="kept" if is_kept else "thrown away at the end; --data FOLDER keeps it",
-        name=NAME,
+        name=DEV_CLUSTER_NAME,
     )
     click.echo(text)
-    if is_default_taken(cluster.endpoints):
-        say(f"Another program listens at {DEFAULT_ENDPOINT}, so commands need `--cluster {NAME}` for now.")
+    if is_default_endpoint_taken(cluster.endpoints):
+        print_message(
+            f"Another program listens at {DEFAULT_ENDPOINT}, so commands need `--cluster {DEV_CLUSTER_NAME}` for now."
+        )

@@ -12,31 +12,43 @@ from pathlib import Path
 from cluster.agents.local import dev_record
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import activate_chart
-from cluster.agents.local.supervisor import Restarts, Service, ServiceFailed, Supervisor, pid_file, recording_pid
-from cluster.agents.local.throwaway import drop_swoosh_variables, remove_abandoned, state_folder, throwaway_folder
+from cluster.agents.local.supervisor import (
+    RestartPolicy,
+    ServiceFailed,
+    ServiceSupervisor,
+    SupervisedService,
+    maintain_pid_file,
+    pid_file_path,
+)
+from cluster.agents.local.throwaway import (
+    command_state_folder,
+    create_throwaway_folder,
+    drop_swoosh_variables,
+    remove_abandoned_folders,
+)
 from cluster.cli import dev_folder
 from cluster.cli.local_cluster import LocalServer
-from cluster.cli.node_survey import ASK_SECONDS, common_leader, survey_of
-from cluster.network.node_list import SUMMARY, NodeList
-from cluster.runtime.children import swoosh_command
+from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, find_common_leader, survey_nodes_of_cluster
+from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
+from cluster.runtime.children import build_swoosh_command
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_in_order, until_one_ends
-from cluster.runtime.watchdog import stopping
+from cluster.runtime.together import run_and_cancel_in_order, run_until_first_ends
+from cluster.runtime.watchdog import stop_tree_if_parent_dies
 from swoosh.client import Client, Key
 
-RESTARTS = Restarts(pause_seconds=5.0, expects_kills=True)
+DEV_RESTART_POLICY = RestartPolicy(pause_seconds=5.0, expects_kills=True)
 """The pause is long enough to watch the other two nodes elect a leader and go on."""
-WAIT_SECONDS = 120.0
-"""How long the nodes may take to start. Only a very busy machine needs more than a few."""
-_OWN_NAME = "dev"
+STARTUP_TIMEOUT_SECONDS = 120.0
+"""The nodes may take this long to start. Only a very busy machine needs more than a few seconds."""
+_DEV_SERVICE_NAME = "dev"
 
 
 class DevCluster:
-    """The cluster in a folder that ``dev_folder.prepare`` has made ready."""
+    """Runs the cluster in a folder that ``dev_folder.prepare_cluster_folder`` has prepared."""
 
     def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
         self.folder, self._clock, self._say = folder, clock, say
-        self._nodes = LocalNodes(folder / SUMMARY, clock, say, restarts=RESTARTS)
+        self._nodes = LocalNodes(folder / NODE_LIST_FILE_NAME, clock, say, restarts=DEV_RESTART_POLICY)
         self.endpoints = self._nodes.endpoints
 
     async def run(self, stopped: Awaitable[object], when_serving: Callable[[], None]) -> None:
@@ -48,52 +60,67 @@ class DevCluster:
         """
 
         async def serve() -> None:
-            await _until_all_serve(self.folder, self._clock)
-            async with Client(self.endpoints, key=Key.load(dev_folder.users_key(self.folder))) as client:
+            await _wait_until_all_serve(self.folder, self._clock)
+            async with Client(self.endpoints, key=Key.load(dev_folder.get_user_key_path(self.folder))) as client:
                 await activate_chart(client, LocalServer(), self._nodes.names)
             when_serving()
-            await Supervisor(self.folder, RESTARTS, self._clock, self._say).keep(self._helper())
+            await ServiceSupervisor(self.folder, DEV_RESTART_POLICY, self._clock, self._say).keep_running(
+                self._build_helper_service()
+            )
 
-        await end_in_order(until_one_ends(stopped, serve()), self._nodes.run())
+        await run_and_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
 
-    def _helper(self) -> Service:
-        """If this process is killed, the helper gets SIGTERM first, so that it ends the git commands that it runs."""
-        key = str(dev_folder.helpers_key(self.folder))
-        command = swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key)
+    def _build_helper_service(self) -> SupervisedService:
+        """Describe the helper's process.
+
+        If this process is killed, the helper gets SIGTERM first, so that it ends its git commands.
+        """
+        key = str(dev_folder.get_helper_key_path(self.folder))
+        command = build_swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key)
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its clones go with the cluster
-        return Service("helper", command, variables, log=None, watchdog=partial(stopping, self.folder))
+        return SupervisedService(
+            "helper", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)
+        )
 
 
 @contextmanager
-def opened(data: Path | None, port: int | None, clock: Clock, say: Callable[[str], None]) -> Iterator[DevCluster]:
-    """Give a cluster that is ready to run, and that other commands find during the block.
+def open_dev_cluster(
+    data: Path | None, port: int | None, clock: Clock, say: Callable[[str], None]
+) -> Iterator[DevCluster]:
+    """Provide a cluster that is ready to run, and that other commands can find during the block.
 
     Its files are in ``data``, or else in a folder that is removed afterwards.
 
     Raises:
-        OSError: another `swoosh dev` runs, or as for ``dev_folder.prepare``.
-        ValueError: a file of the cluster is damaged.
+        OSError: Another `swoosh dev` is running, or ``dev_folder.prepare_cluster_folder`` has failed.
+        ValueError: A file of the cluster is damaged.
     """
     drop_swoosh_variables()
     with ExitStack() as stack:
         try:
-            record = stack.enter_context(dev_record.claim())
-        except dev_record.AlreadyRunning:
-            raise OSError(f"`swoosh dev` is running already{_where()}. Use that one, or stop it with Ctrl-C") from None
-        remove_abandoned(state_folder(_OWN_NAME))
-        folder = data.resolve() if data else stack.enter_context(throwaway_folder(state_folder(_OWN_NAME)))
-        dev_folder.prepare(folder, port, clock, say)
-        stack.enter_context(recording_pid(folder, _OWN_NAME, os.getpid()))
+            record = stack.enter_context(dev_record.claim_dev_record())
+        except dev_record.DevAlreadyRunning:
+            raise OSError(
+                f"`swoosh dev` is running already{_describe_running_instance()}. Use that one, or stop it with Ctrl-C"
+            ) from None
+        remove_abandoned_folders(command_state_folder(_DEV_SERVICE_NAME))
+        folder = (
+            data.resolve()
+            if data
+            else stack.enter_context(create_throwaway_folder(command_state_folder(_DEV_SERVICE_NAME)))
+        )
+        dev_folder.prepare_cluster_folder(folder, port, clock, say)
+        stack.enter_context(maintain_pid_file(folder, _DEV_SERVICE_NAME, os.getpid()))
         cluster = DevCluster(folder, clock, say)
-        record.publish(cluster.endpoints, dev_folder.users_key(folder))
+        record.publish(cluster.endpoints, dev_folder.get_user_key_path(folder))
         yield cluster
 
 
-def _where() -> str:
+def _describe_running_instance() -> str:
     """Name the address and the process of the running `swoosh dev`. They are unknown just after its start."""
     with suppress(OSError):
-        if found := dev_record.running():
-            pid = pid_file(dev_folder.folder_of(Path(found.key)), _OWN_NAME).read_text().strip()
+        if found := dev_record.find_running_dev_cluster():
+            pid = pid_file_path(dev_folder.get_cluster_folder(Path(found.key)), _DEV_SERVICE_NAME).read_text().strip()
             return f" at {found.endpoints[0]}, as process {pid}"
     return ""
 
@@ -107,24 +134,24 @@ async def kill_leader(clock: Clock) -> str:
         ServiceFailed: `swoosh dev` is not running, or its nodes do not serve.
         OSError, ValueError: a file of the cluster cannot be read.
     """
-    if (found := dev_record.running()) is None:
-        raise ServiceFailed(dev_record.NOT_RUNNING)
-    folder = dev_folder.folder_of(Path(found.key))
-    leader = await _until_all_serve(folder, clock)
-    os.kill(int(pid_file(folder, leader).read_text()), signal.SIGKILL)
+    if (found := dev_record.find_running_dev_cluster()) is None:
+        raise ServiceFailed(dev_record.DEV_NOT_RUNNING_MESSAGE)
+    folder = dev_folder.get_cluster_folder(Path(found.key))
+    leader = await _wait_until_all_serve(folder, clock)
+    os.kill(int(pid_file_path(folder, leader).read_text()), signal.SIGKILL)
     return leader
 
 
-async def _until_all_serve(folder: Path, clock: Clock) -> str:
+async def _wait_until_all_serve(folder: Path, clock: Clock) -> str:
     """Wait until all nodes serve, and return their leader. Raises ServiceFailed if they do not in time."""
-    listed, deadline = NodeList.read(folder / SUMMARY), clock.monotonic() + WAIT_SECONDS
-    while dev_record.running():
-        found = await survey_of(listed.cluster_id, listed.endpoints)
-        if leader := common_leader(found, [node.id for node in listed.nodes]):
+    listed, deadline = NodeList.read(folder / NODE_LIST_FILE_NAME), clock.monotonic() + STARTUP_TIMEOUT_SECONDS
+    while dev_record.find_running_dev_cluster():
+        found = await survey_nodes_of_cluster(listed.cluster_id, listed.endpoints)
+        if leader := find_common_leader(found, [node.id for node in listed.nodes]):
             return leader
         if clock.monotonic() > deadline:
             states = (f"{node}: {each.get('reason') or each['status']}" for node, each in found.reports.items())
             why = "; ".join([*found.silent.values(), *states])
-            raise ServiceFailed(f"not all nodes serve after {WAIT_SECONDS:g} s: {why}")
-        await clock.sleep(ASK_SECONDS)
-    raise ServiceFailed(dev_record.NOT_RUNNING)
+            raise ServiceFailed(f"not all nodes serve after {STARTUP_TIMEOUT_SECONDS:g} s: {why}")
+        await clock.sleep(SURVEY_INTERVAL_SECONDS)
+    raise ServiceFailed(dev_record.DEV_NOT_RUNNING_MESSAGE)

@@ -1,4 +1,4 @@
-"""``swoosh doctor``: says whether agents can work on this machine, and how to fix what is missing."""
+"""Implements ``swoosh doctor``, which says whether agents can work on this machine, and how to fix any problems."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.errors import run
+from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
-from cluster.cli.messages import fail
-from cluster.cli.options import FOLDER
-from cluster.cli.output import output_option, show
+from cluster.cli.messages import exit_with_error
+from cluster.cli.options import EXISTING_FOLDER
+from cluster.cli.output import output_option, print_result
 from cluster.runtime.clock import SystemClock
 
 
 @click.command(epilog="Example: swoosh doctor ~/atlas")
-@click.argument("repository", type=FOLDER, default=Path())
+@click.argument("repository", type=EXISTING_FOLDER, default=Path())
 @click.option(
     "--agent", metavar="NAME", help="Check only this agent, written as for `swoosh up`, such as 'acp gemini --acp'."
 )
@@ -31,14 +31,14 @@ def doctor(
     so it sees that an agent has a login, but not whether that is still valid. It exits with 1 if a problem keeps agents
     from working.
     """
-    from cluster.agents.local.doctor import Level, examine
+    from cluster.agents.local.doctor import Severity, run_diagnostics
     from cluster.agents.local.forge_use import ForgeOptions
 
     options = ForgeOptions(True, forge_token_file, forge_api) if forge or forge_token_file or forge_api else None
     try:
-        found = run(examine(repository.absolute(), SystemClock(), agent, options))
+        found = run_async_command(run_diagnostics(repository.absolute(), SystemClock(), agent, options))
     except OSError as error:
-        fail(str(error))
-    show(output, found, ("TOPIC", "RESULT", "DETAILS"), [(each.topic, each.level, each.text) for each in found])
-    if problems := [each.topic for each in found if each.level is Level.PROBLEM]:
-        fail(f"agents cannot work yet; fix this first: {', '.join(problems)}")
+        exit_with_error(str(error))
+    print_result(output, found, ("TOPIC", "RESULT", "DETAILS"), [(each.topic, each.level, each.text) for each in found])
+    if problems := [each.topic for each in found if each.level is Severity.PROBLEM]:
+        exit_with_error(f"agents cannot work yet; fix this first: {', '.join(problems)}")

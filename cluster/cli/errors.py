@@ -9,45 +9,46 @@ from typing import Any, TypeVar
 
 import click
 
-from cluster.cli.messages import fail
+from cluster.cli.messages import exit_with_error
 from cluster.runtime import exits
 from swoosh.client import ClientError, Rejected, Unavailable
-from swoosh.errors import Corrupt, Malformed
+from swoosh.errors import CorruptDataError, Malformed
 from swoosh.outcome import Code
 
-UNKNOWN_EXIT = 75  # EX_TEMPFAIL of sysexits(3): nothing is wrong, ask again
+UNKNOWN_OUTCOME_EXIT_CODE = 75  # EX_TEMPFAIL of sysexits(3): nothing is wrong, ask again
 
 T = TypeVar("T")
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
-    """Run a command's work. Expected errors end it with one sentence instead of a traceback; exit 75 means "outcome
-    unknown".
+def run_async_command(work: Coroutine[Any, Any, T]) -> T:
+    """Run a command's coroutine.
+
+    On an expected error, exit with one sentence instead of a traceback. Exit code 75 means that the outcome is unknown.
     """
     try:
         return asyncio.run(work)
     except Unavailable as error:
-        fail(str(error), UNKNOWN_EXIT)
+        exit_with_error(str(error), UNKNOWN_OUTCOME_EXIT_CODE)
     except Rejected as error:
         help_ = (
             ". Give a token that the node knows with --token-file or SWOOSH_TOKEN; "
             "agents use that of `swoosh up --join URL --token-file FILE`"
         )
-        fail(f"{error}{help_ if error.code == Code.UNSIGNED else ''}")
+        exit_with_error(f"{error}{help_ if error.code == Code.UNSIGNED else ''}")
     except (ClientError, Malformed) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     except KeyboardInterrupt:
         raise click.exceptions.Exit(130) from None
 
 
 @contextmanager
-def in_one_line() -> Iterator[None]:
-    """End the command with one sentence if something stored cannot be read or written."""
+def exit_on_storage_error() -> Iterator[None]:
+    """End the command with one sentence if stored data cannot be read or written."""
     try:
-        with exits.raised():
+        with exits.raise_instead_of_exiting():
             yield
-    except (OSError, Corrupt, Malformed) as error:
-        fail(str(error))
-    except exits.Stopped as stop:
+    except (OSError, CorruptDataError, Malformed) as error:
+        exit_with_error(str(error))
+    except exits.FatalExit as stop:
         facts = "; ".join(f"{name}: {fact}" for name, fact in stop.facts.items())
-        fail(f"{stop.reason}{f' ({facts})' if facts else ''}")
+        exit_with_error(f"{stop.reason}{f' ({facts})' if facts else ''}")

@@ -1,4 +1,4 @@
-"""How commands find a forge and its token: by options, or as `swoosh up` has remembered them."""
+"""Lets commands find a forge and its token, from options or from the settings that `swoosh up` has saved."""
 
 from __future__ import annotations
 
@@ -7,18 +7,21 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.cli.options import FILE, Command
+from cluster.cli.options import EXISTING_FILE, CommandFunction
 from cluster.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
     from cluster.agents.home import Home
 
 
-def forge_options(note: str = "") -> Callable[[Command], Command]:
-    """Adds --forge-token-file and --forge-api. ``note`` is a further sentence for the help of both."""
+def forge_options(note: str = "") -> Callable[[CommandFunction], CommandFunction]:
+    """Return a decorator that adds --forge-token-file and --forge-api.
+
+    ``note`` is an extra sentence for the help of both.
+    """
     token_file = click.option(
         "--forge-token-file",
-        type=FILE,
+        type=EXISTING_FILE,
         help=f"A file with the forge's token. {note}Default: GH_TOKEN and the like, or the login of gh or glab.",
     )
     api = click.option(
@@ -31,9 +34,9 @@ def forge_options(note: str = "") -> Callable[[Command], Command]:
 
 async def use_known_forge(home: Home) -> None:
     """If this clone has used a forge, let git use its token, and keep that from all other programs."""
-    from cluster.agents.local.files import forge_file
+    from cluster.agents.local.files import forge_settings_path
 
-    if forge_file(home).exists():
-        from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
+    if forge_settings_path(home).exists():
+        from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
 
-        await ForgeUse(home, ForgeOptions(), SystemClock()).resume()
+        await ForgeConnector(home, ForgeOptions(), SystemClock()).reconnect_if_known()

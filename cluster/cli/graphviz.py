@@ -4,30 +4,34 @@ from __future__ import annotations
 
 import subprocess
 
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
 
-DRAW_SECONDS = 60.0
-
-
-class NoGraphviz(Exception):
-    """``dot`` is missing or failed. The text says what to do."""
+GRAPHVIZ_TIMEOUT_SECONDS = 60.0
 
 
-def svg(dot: str) -> str:
+class GraphvizError(Exception):
+    """Signals that the program ``dot`` is missing or has failed. The message says what to do."""
+
+
+def convert_dot_to_svg(dot: str) -> str:
     """Convert DOT text to SVG.
 
     Raises:
-        NoGraphviz: ``dot`` is not on the PATH, or failed.
+        GraphvizError: ``dot`` is not on the PATH, or failed.
     """
     child = ChildProcess(
-        ("dot", "-Tsvg"), stdin=Stream.PIPE, stdout=Stream.PIPE, stderr=Stream.PIPE, group=ProcessGroup.INHERITED
+        ("dot", "-Tsvg"),
+        stdin=StdioTarget.PIPE,
+        stdout=StdioTarget.PIPE,
+        stderr=StdioTarget.PIPE,
+        group=ProcessGroup.INHERITED,
     )
     try:
-        done = child.run_blocking(dot.encode(), seconds=DRAW_SECONDS)
+        done = child.run_blocking(dot.encode(), seconds=GRAPHVIZ_TIMEOUT_SECONDS)
     except FileNotFoundError:
-        raise NoGraphviz("Graphviz is not installed (Debian: apt install graphviz)") from None
+        raise GraphvizError("Graphviz is not installed (Debian: apt install graphviz)") from None
     except subprocess.TimeoutExpired:
-        raise NoGraphviz(f"dot took longer than {DRAW_SECONDS:g} s") from None
+        raise GraphvizError(f"dot took longer than {GRAPHVIZ_TIMEOUT_SECONDS:g} s") from None
     if done.returncode:
-        raise NoGraphviz(f"dot refused the drawing: {done.stderr.decode(errors='replace').strip()}")
+        raise GraphvizError(f"dot refused the drawing: {done.stderr.decode(errors='replace').strip()}")
     return done.stdout.decode()

@@ -1,4 +1,6 @@
-"""``swoosh helper``: merges and serves councils for all projects of a cluster, by ``cluster.worker.helper``."""
+"""Implements ``swoosh helper``, which uses ``cluster.worker.helper`` to merge work and serve councils for all
+projects.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +10,15 @@ import click
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.cli.agent import check_timeout_option
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import key_option
-from cluster.cli.queries import projects_of
+from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.process import stop_signal
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.process import catch_stop_signals
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Key
 from swoosh.state import ForgeKind
 
@@ -45,9 +47,9 @@ from swoosh.state import ForgeKind
 )
 @forge_options()
 @key_option("A key with the role proposer:execution; for councils, proposer:*")
-@connected
+@connection_options
 def helper(
-    connection: Connection,
+    connection: CommandConnection,
     projects: tuple[str, ...],
     check_timeout: float,
     sandbox: str,
@@ -65,8 +67,8 @@ def helper(
     """
     from cluster.agents.credentials import CREDENTIALS
     from cluster.agents.forges.tokens import NoToken, TokenFinder, guard_tokens
-    from cluster.agents.workspace.sandbox import choose
-    from cluster.worker.helper import ForgeAccess, Helper, Settings
+    from cluster.agents.workspace.sandbox import choose_sandbox_mode
+    from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
 
     if forge and kind:
         raise click.UsageError(
@@ -83,12 +85,21 @@ def helper(
         if forge_token_file:
             CREDENTIALS.add(tokens.read_file().value)
         if kind and not (forge_api or projects):
-            say("The token goes to whatever host a project names. To prevent that, name your forge with --forge-api.")
-        settings = Settings(projects, check_timeout, await choose(SandboxMode(sandbox), SandboxMode.OFF, say), access)
-        async with connection.client(key) as client:
-            await until_one_ends(stop_signal(), Helper(client, projects_of, settings, SystemClock(), say).run())
+            print_message(
+                "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
+            )
+        settings = HelperSettings(
+            projects,
+            check_timeout,
+            await choose_sandbox_mode(SandboxMode(sandbox), SandboxMode.OFF, print_message),
+            access,
+        )
+        async with connection.create_client(key) as client:
+            await run_until_first_ends(
+                catch_stop_signals(), Helper(client, iter_project_rows, settings, SystemClock(), print_message).run()
+            )
 
     try:
-        run(go())
+        run_async_command(go())
     except (RepositoryError, NoToken) as error:
-        fail(str(error))
+        exit_with_error(str(error))

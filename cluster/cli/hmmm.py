@@ -1,4 +1,4 @@
-"""``swoosh hmmm``: submits HMMM messages from a file."""
+"""Implements ``swoosh hmmm``, which submits HMMM messages from a file."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import UNKNOWN_EXIT
-from cluster.cli.messages import need, say
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.cli.messages import exit_if_nothing_to_check, print_message
 from swoosh import canonical
 from swoosh.client import Client, ClientError, Rejected
 from swoosh.errors import Malformed
 
-Line = tuple[int, str, str, str]
-"""Line number, type of the message, its result, and the reason."""
+ReplayResultRow = tuple[int, str, str, str]
+"""Holds a message's line number, its type, its result, and the reason."""
 
 
 @click.group()
@@ -25,8 +25,8 @@ def hmmm() -> None:
 
 @hmmm.command(epilog="Example: swoosh hmmm replay messages.ndjson")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path))
-@connected
-def replay(connection: Connection, file: Path) -> None:
+@connection_options
+def replay(connection: CommandConnection, file: Path) -> None:
     """Submit the saved messages in FILE, and show each result.
 
     FILE has one JSON message on each line. A repeated message has no further effect. Exit 0 if every message was
@@ -35,34 +35,36 @@ def replay(connection: Connection, file: Path) -> None:
     with click.open_file(str(file), "rb") as topic:
         messages = topic.read().splitlines()
 
-    async def send(client: Client) -> list[Line]:
-        return [(at, *await hand_in(client, line)) for at, line in enumerate(messages, start=1) if line.strip()]
+    async def send(client: Client) -> list[ReplayResultRow]:
+        return [
+            (at, *await submit_hmmm_message(client, line)) for at, line in enumerate(messages, start=1) if line.strip()
+        ]
 
-    lines = connection.ask(send)
-    need(lines, f"{file} holds no message")
+    lines = connection.run_with_client(send)
+    exit_if_nothing_to_check(lines, f"{file} holds no message")
     columns = ("line", "type", "became", "reason")
     connection.show([dict(zip(columns, line, strict=True)) for line in lines], [*map(str.upper, columns)], lines)
     found = {became for _, _, became, _ in lines}
-    say(f"{len(lines)} messages")
+    print_message(f"{len(lines)} messages")
     if "unknown" in found or "refused" in found:
-        raise click.exceptions.Exit(UNKNOWN_EXIT if "unknown" in found else 1)
+        raise click.exceptions.Exit(UNKNOWN_OUTCOME_EXIT_CODE if "unknown" in found else 1)
 
 
-async def hand_in(client: Client, text: bytes) -> tuple[str, str, str]:
-    """Submit one message. Returns its type, its result and the reason."""
+async def submit_hmmm_message(client: Client, text: bytes) -> tuple[str, str, str]:
+    """Submit one message. Return its type, its result and the reason."""
     kind = ""
     try:
         message = canonical.parse(text, "message")
         kind = str(message.get("type", ""))[:80] if isinstance(message, dict) else ""
-        return kind, *_became(await client.message(message))
+        return kind, *_parse_message_response(await client.message(message))
     except (Rejected, Malformed) as error:
         return kind, "refused", str(error)
     except ClientError as error:
         return kind, "unknown", str(error)
 
 
-def _became(answer: dict[str, Any]) -> tuple[str, str]:
-    """The result and the reason in a node's answer: for a vote, an ignored message or a proposal."""
+def _parse_message_response(answer: dict[str, Any]) -> tuple[str, str]:
+    """Extract the result and the reason from a node's response to a vote, an ignored message or a proposal."""
     if "votes" in answer:
         count = f"{answer['votes']} of {answer['threshold']} to {answer['vote']}"
         return answer["became"], f"{answer['project']}: {'already decided' if answer['became'] == 'settled' else count}"

@@ -1,4 +1,4 @@
-"""``swoosh identity``: manages the keys that may sign.
+"""Implements ``swoosh identity``, which manages the keys that may sign.
 
 Changes go through the log, so they take effect at the same position on every node.
 """
@@ -14,21 +14,21 @@ import msgspec
 
 from cluster.agents.receipts.registry import IdentityCache, read_identities, register_identity
 from cluster.agents.receipts.trust import RECEIPT_ROLES
-from cluster.cli.connection import Connection, connected
-from cluster.cli.formatting import signer_end
-from cluster.cli.messages import fail, say
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.formatting import shorten_principal
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json
 from cluster.cli.project_options import key_option
-from cluster.cli.propose import Step, report, signs
-from cluster.cli.queries import state_of
-from cluster.cli.submitting import submit
+from cluster.cli.propose import StepToSign, report_outcome, signing_command
+from cluster.cli.queries import fetch_state_or_exit
+from cluster.cli.submitting import submit_proposal
 from cluster.runtime.clock import SystemClock
-from cluster.security.key_tokens import token_for
+from cluster.security.key_tokens import create_read_token
 from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.hlc import duration_text
-from swoosh.principal import key_of, normalise
+from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import CLUSTER
 from swoosh.state import Identity
 
@@ -57,9 +57,14 @@ def identity() -> None:
     help="Let the key sign only in this project; repeatable. Default: in all projects.",
 )
 @key_option("An admin's key")
-@connected
+@connection_options
 def add(
-    connection: Connection, name: str, principal: str, roles: tuple[str, ...], projects: tuple[str, ...], key: Key
+    connection: CommandConnection,
+    name: str,
+    principal: str,
+    roles: tuple[str, ...],
+    projects: tuple[str, ...],
+    key: Key,
 ) -> None:
     """Register a public key, so that it may sign.
 
@@ -67,17 +72,17 @@ def add(
     """
 
     async def send(client: Client) -> Outcome:
-        new = Identity(name, _listed(roles), _listed(projects))
-        return await register_identity(client, principal, new, partial(submit, client, on_stale="resubmit"))
+        new = Identity(name, _split_comma_lists(roles), _split_comma_lists(projects))
+        return await register_identity(client, principal, new, partial(submit_proposal, client, on_stale="resubmit"))
 
-    report(connection, connection.ask(send, key))
+    report_outcome(connection, connection.run_with_client(send, key))
 
 
 @identity.command(epilog="Example: swoosh identity certify --key admin.pem")
 @yes_option
 @key_option("An admin's key")
-@connected
-def certify(connection: Connection, yes: bool, key: Key) -> None:
+@connection_options
+def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     """Certify registered keys, so that `swoosh audit` trusts them.
 
     `swoosh identity add` does that by itself. Run this once for keys that `swoosh init` or an older version has
@@ -89,7 +94,7 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
         await registry.refresh()
         return registry
 
-    registry = connection.ask(read)
+    registry = connection.run_with_client(read)
     due = {
         principal: each
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
@@ -101,14 +106,16 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
     }
     if due and not yes:
         for principal, each in due.items():
-            say(f"{each.name} ({', '.join(each.roles)}): {principal}")
+            print_message(f"{each.name} ({', '.join(each.roles)}): {principal}")
         click.confirm("Vouch for these keys?", abort=True, err=True)
     state_hash = registry.state_hash
     for principal, each in due.items():
-        outcome = connection.ask(partial(_certify, principal=principal, identity=each, decided_on=state_hash), key)
+        outcome = connection.run_with_client(
+            partial(_register_key_again, principal=principal, identity=each, decided_on=state_hash), key
+        )
         if not isinstance(outcome, Accepted):
-            say(f"{each.name} and the keys after it are not certified yet.")
-            report(connection, outcome)
+            print_message(f"{each.name} and the keys after it are not certified yet.")
+            report_outcome(connection, outcome)
             return
         state_hash = outcome.state_post_hash
     rows = [(each.name, ", ".join(each.roles), principal) for principal, each in due.items()]
@@ -116,51 +123,59 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
 
 
 def _is_delegated(identity: Identity, identities: Mapping[str, Identity]) -> bool:
-    """Whether an invitation or an invited key vouches for it. If it were registered again, it would outlive them."""
+    """Return whether an invitation or an invited key vouches for the identity.
+
+    If it were registered again, it would outlive them.
+    """
     issuer = identities.get(identity.registered_by or "")
     return issuer is not None and delegation.may_register(issuer, identity)
 
 
-async def _certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
-    """Register a key again as it is. It is refused if anything has changed since ``decided_on``, such as its roles."""
-    return await register_identity(client, principal, identity, partial(submit, client, decided_on=decided_on))
+async def _register_key_again(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
+    """Register a key again unchanged.
+
+    The step is refused if anything, such as its roles, has changed since ``decided_on``.
+    """
+    return await register_identity(client, principal, identity, partial(submit_proposal, client, decided_on=decided_on))
 
 
-def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:
-    """Each word, also of a text with commas, as the list of identities shows them."""
+def _split_comma_lists(texts: tuple[str, ...]) -> tuple[str, ...]:
+    """Split the texts at spaces and commas, since the list of identities shows values with commas."""
     return tuple(word for text in texts for word in text.replace(",", " ").split())
 
 
-@signs(
+@signing_command(
     identity,
     "An admin's key",
     epilog="Example: swoosh identity revoke $(swoosh keys show ada.pem) --key admin.pem",
 )
 @click.argument("principal")
 @yes_option
-def revoke(connection: Connection, principal: str, yes: bool) -> Step:
+def revoke(connection: CommandConnection, principal: str, yes: bool) -> StepToSign:
     """Revoke a key or an invitation, so that it can no longer sign.
 
     PRINCIPAL is a public key, or the name of an identity. Its claims, votes and facts no longer count. The agents of an
     invited key are revoked with it. An invitation is revoked by its name too.
     """
     who, principal = principal, normalise(principal)
-    if key_of(principal) is None:
-        principal = _principal_of(principal, connection.ask(read_identities))
+    if parse_public_key(principal) is None:
+        principal = _resolve_principal(principal, connection.run_with_client(read_identities))
         who = f"{who} ({principal})"
     if not yes:
         click.confirm(f"Revoke {who} for good?", abort=True, err=True)
-    return Step("IDENTITY_REVOKED", {"principal": principal})
+    return StepToSign("IDENTITY_REVOKED", {"principal": principal})
 
 
-def _principal_of(name: str, entries: Mapping[str, Identity]) -> str:
-    """The key of the only identity with this name, or with the end of a key that `swoosh log` shows. Revoked identities
-    and used invitations do not count."""
+def _resolve_principal(name: str, entries: Mapping[str, Identity]) -> str:
+    """Return the key of the only identity with this name, or with this key suffix from `swoosh log`.
+
+    Ignore revoked identities and used invitations.
+    """
     named = {principal: each.name for principal, each in entries.items() if not each.revoked and not each.used_by}
     found = [principal for principal, each in named.items() if each == name]
-    found = found or [principal for principal in named if signer_end(principal) == name]
+    found = found or [principal for principal in named if shorten_principal(principal) == name]
     if len(found) != 1:
-        fail(
+        exit_with_error(
             f"{len(found) or 'no'} identities that may sign are named {name}. Give the key from the column PRINCIPAL "
             "of `swoosh identity list`"
         )
@@ -168,13 +183,13 @@ def _principal_of(name: str, entries: Mapping[str, Identity]) -> str:
 
 
 @identity.command(name="list", epilog="Example: swoosh identity list --output json")
-@connected
-def list_(connection: Connection) -> None:
+@connection_options
+def list_(connection: CommandConnection) -> None:
     """List identities with their roles, and unused invitations."""
-    entries, now_ms = connection.ask(identities), SystemClock().wall_us() // 1000
+    entries, now_ms = connection.run_with_client(fetch_identity_entries), SystemClock().wall_us() // 1000
     known = msgspec.convert(entries, dict[str, Identity])
     rows = [
-        (each.name, _roles_text(each, now_ms), _projects_text(each), "yes" if each.revoked else None, principal)
+        (each.name, _format_roles(each, now_ms), _format_projects(each), "yes" if each.revoked else None, principal)
         for principal, each in sorted(known.items(), key=lambda entry: entry[1].name)
         if not each.used_by
     ]
@@ -183,34 +198,39 @@ def list_(connection: Connection) -> None:
 
 @identity.command(epilog="Example: swoosh identity token --key admin.pem > admin.token")
 @key_option("An admin's or an invited key")
-@connected
-def token(connection: Connection, key: Key) -> None:
+@connection_options
+def token(connection: CommandConnection, key: Key) -> None:
     """Print a key's token for reading from the cluster.
 
     You need it if the nodes require a token for reads. It is valid until the key is revoked.
     """
-    made = token_for(key, connection.ask(Client.health)["cluster_id"])
-    if connection.as_json:
+    made = create_read_token(key, connection.run_with_client(Client.health)["cluster_id"])
+    if connection.is_json_output:
         print_json({"token": made})
     else:
         click.echo(made)
 
 
-async def identities(client: Client) -> dict[str, Any]:
-    """{principal: its name, roles and projects}, revoked ones too."""
-    found: dict[str, Any] = (await state_of(client, CLUSTER, "Identities")).projection["Identities"]["Entries"]
+async def fetch_identity_entries(client: Client) -> dict[str, Any]:
+    """Fetch the name, roles and projects of every identity by principal, including revoked ones."""
+    found: dict[str, Any] = (await fetch_state_or_exit(client, CLUSTER, "Identities")).projection["Identities"][
+        "Entries"
+    ]
     return found
 
 
-def _roles_text(identity: Identity, now_ms: int) -> str:
+def _format_roles(identity: Identity, now_ms: int) -> str:
     if not identity.expires_ms:
         return ", ".join(identity.roles)
     left_ms = identity.expires_ms - now_ms
     state = "" if identity.revoked else f" ({duration_text(left_ms)} left)" if left_ms > 0 else " (expired)"
-    return f"invitation for {', '.join(delegation.invited_by(identity).roles)}{state}"
+    return f"invitation for {', '.join(delegation.build_invited_identity(identity).roles)}{state}"
 
 
-def _projects_text(identity: Identity) -> str:
-    """Invitations and invited keys have ``@cluster`` only to register keys there, so it is left out."""
+def _format_projects(identity: Identity) -> str:
+    """Format an identity's projects.
+
+    Omit ``@cluster`` for invitations and invited keys, which have it only to register keys.
+    """
     is_invited = identity.expires_ms or identity.registered_by
     return ", ".join(each for each in identity.projects if each != CLUSTER or not is_invited) or "every project"

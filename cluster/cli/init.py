@@ -36,43 +36,43 @@ import msgspec
 from click.core import ParameterSource
 
 from cluster import config
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FILE, FOLDER
-from cluster.cli.output import output_option, show
-from cluster.config import Address, Config
-from cluster.http.peer_app import LOG
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER
+from cluster.cli.output import output_option, print_result
+from cluster.config import Address, NodeConfig
+from cluster.http.peer_app import LAST_LOG_INDEX_CALL
 from cluster.integrity import restore, store_files
 from cluster.integrity.restore import StateLoader
-from cluster.network.node_list import SUMMARY
-from cluster.network.outbound import PeerHttp, Unreachable
-from cluster.network.peer_calls import Misunderstood
-from cluster.network.ports import is_taken
+from cluster.network.node_list import NODE_LIST_FILE_NAME
+from cluster.network.outbound import PeerHttpClient, UnreachableError
+from cluster.network.peer_calls import IncompatiblePeerError
+from cluster.network.ports import is_port_in_use
 from cluster.providers.system import is_http_url
-from cluster.runtime.clock import Clock, SystemClock, within
-from cluster.runtime.durable import new_file, sync_tree
+from cluster.runtime.clock import Clock, SystemClock, run_with_timeout
+from cluster.runtime.durable import replace_file_atomically, sync_tree
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, secret_files
-from cluster.security.secret_files import write_private
+from cluster.security.secret_files import write_private_file
 from cluster.security.tls import PeerName
 from swoosh import canonical
 from swoosh import genesis as genesis_document
 from swoosh.client import Key
-from swoosh.genesis import Genesis, Registered
+from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.limits import CLUSTER_SIZES
 from swoosh.principal import NODE_ROLES
 from swoosh.settings import tidal_schedule
 
 PEER_PORT_OFFSET = 100
-WINDOWS = "tidal:60"
-PORT_MAX = 65_535
-_SAID_BY_AT = ("nodes", "host", "base_port")
-_NOT_RESTORED = ("windows", "beginning", "node")
-ASK_SECONDS = 3.0
-CERTIFICATE_LIFE = timedelta(days=3650)
-AUTHORITY_LIFE = 3 * CERTIFICATE_LIFE
-CLOCK_SLACK = timedelta(days=1)
-LICENSE_LIFE_MS = 365 * 24 * 3600 * 1000
+DEFAULT_WINDOWS = "tidal:60"
+MAX_PORT = 65_535
+_OPTIONS_REPLACED_BY_AT = ("nodes", "host", "base_port")
+_OPTIONS_INVALID_WITH_RESTORE = ("windows", "beginning", "node")
+PEER_QUERY_TIMEOUT_SECONDS = 3.0
+CERTIFICATE_LIFETIME = timedelta(days=3650)
+AUTHORITY_LIFETIME = 3 * CERTIFICATE_LIFETIME
+CLOCK_SKEW_ALLOWANCE = timedelta(days=1)
+LICENSE_LIFETIME_MS = 365 * 24 * 3600 * 1000
 
 KEY_ROLES: dict[str, tuple[str, ...]] = {
     "admin": ("admin",),
@@ -83,13 +83,15 @@ KEY_ROLES: dict[str, tuple[str, ...]] = {
     **{f"elector-{number}": ("elector",) for number in (1, 2, 3)},
     "provider": ("provider:*",),
 }
-RESTORED_KEYS = ("admin", "provider")
-"""The keys that a restored cluster gets anew."""
+KEYS_REGENERATED_ON_RESTORE = ("admin", "provider")
+"""These keys are newly generated for a restored cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The cluster to create. Node i (from 1) serves callers on port ``base_port`` + i, and members 100 ports above.
+    """Describes the cluster to create.
+
+    Node i (from 1) serves callers on port ``base_port`` + i, and members 100 ports higher.
 
     If ``at`` gives the address of each node, the nodes use these addresses and listen on all their interfaces.
     """
@@ -101,14 +103,14 @@ class Plan:
     settings: Mapping[str, Any] = field(default_factory=dict)
     insecure: bool = False
     replaces: str = ""
-    """The URL of a running WHOOSH, which answers its callers at first."""
+    """Holds the URL of a running WHOOSH, which keeps serving its callers at first."""
     people: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: KEY_ROLES)
-    """{name: roles} of the people and programs that get a key."""
+    """Maps the name of each person or program that gets a key to its roles."""
     private: bool = False
     """Only admins and invited keys may read."""
 
     def addresses(self) -> dict[str, tuple[Address, Address]]:
-        """{node id: (http, peer)}, the addresses at which others reach the nodes."""
+        """Map each node's id to the HTTP address and the peer address at which others reach it."""
         numbers = range(1, self.nodes + 1)
         places = self.at or tuple((self.host, self.base_port + number) for number in numbers)
         return {
@@ -117,7 +119,7 @@ class Plan:
         }
 
     def listens(self, address: Address) -> Address:
-        """The address to listen on for a node that others reach at ``address``."""
+        """Return the address to listen on for a node that others reach at ``address``."""
         return ("", address[1]) if self.at else address
 
 
@@ -147,7 +149,7 @@ class Plan:
 )
 @click.option(
     "--windows",
-    default=WINDOWS,
+    default=DEFAULT_WINDOWS,
     show_default=True,
     help="What defines the time windows of councils: tidal:SECONDS, always_open, or backbeat.",
 )
@@ -161,7 +163,7 @@ class Plan:
 @click.option(
     "--genesis",
     "beginning",
-    type=FILE,
+    type=EXISTING_FILE,
     help="With --node: create only that node's store, from this genesis.json. DIRECTORY must have the node's "
     "swoosh.toml, key and certificate.",
 )
@@ -172,7 +174,9 @@ class Plan:
     help="Begin with the state in this backup, or in this snapshot's directory.",
 )
 @click.option(
-    "--from-store", type=FOLDER, help="Begin with the state that a node of a lost cluster left in this directory."
+    "--from-store",
+    type=EXISTING_FOLDER,
+    help="Begin with the state that a node of a lost cluster left in this directory.",
 )
 @output_option
 @click.pass_context
@@ -193,46 +197,54 @@ def init(
     output: str,
 ) -> None:
     """Create a cluster in DIRECTORY, ready for `swoosh serve`."""
-    source = _source(context, from_snapshot, from_store)
+    source = _choose_restore_source(context, from_snapshot, from_store)
     if (beginning is None) != (node is None):
         raise click.UsageError("--genesis and --node must be given together")
     if beginning is not None and node is not None:
         _make_first_store(directory, beginning, node)
         return
-    if at and any(context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in _SAID_BY_AT):
+    if at and any(
+        context.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in _OPTIONS_REPLACED_BY_AT
+    ):
         raise click.UsageError(
             "--at says how many nodes there are and where: leave out --nodes, --host and --base-port"
         )
-    places = places_of(at)
+    places = parse_node_addresses(at)
     if replaces and not is_http_url(replaces):
         raise click.BadParameter(f"--replaces: expected http(s)://host[:port], got {replaces[:80]!r}")
     where = (len(places) or int(nodes), host, base_port, places)
-    plan = Plan(*where, window_settings(windows), insecure_signers, replaces)
-    with in_one_line():
+    plan = Plan(*where, parse_window_settings(windows), insecure_signers, replaces)
+    with exit_on_storage_error():
         cluster = create(directory, plan, SystemClock(), SystemEntropy(), source)
     rows = [(each["id"], each["http"], each["peer"]) for each in cluster["nodes"]]
-    show(output, cluster, ("NODE", "HTTP", "PEER"), rows)
+    print_result(output, cluster, ("NODE", "HTTP", "PEER"), rows)
     if "origin" in cluster:
-        say(f"Restored the state of {cluster['origin']['cluster_id']}: {cluster['origin']['known']}.")
-    say(f"Made {cluster['cluster_id']} in {directory}. Start each node:")
+        print_message(f"Restored the state of {cluster['origin']['cluster_id']}: {cluster['origin']['known']}.")
+    print_message(f"Made {cluster['cluster_id']} in {directory}. Start each node:")
     for each in cluster["nodes"]:
-        say(f"  swoosh serve --config {quote(str(directory / each['config']))}")
+        print_message(f"  swoosh serve --config {quote(str(directory / each['config']))}")
     if replaces and source:
         admin = quote(str(directory / "keys" / "admin.pem"))
-        say(f"To let WHOOSH answer at first: swoosh rollout switch all legacy --key {admin}")
+        print_message(f"To let WHOOSH answer at first: swoosh rollout switch all legacy --key {admin}")
     if insecure_signers:
-        say("INSECURE: this cluster accepts unsigned proposals. Never for production.")
-    taken = [config.format_address(each) for pair in plan.addresses().values() for each in pair if is_taken(each)]
+        print_message("INSECURE: this cluster accepts unsigned proposals. Never for production.")
+    taken = [config.format_address(each) for pair in plan.addresses().values() for each in pair if is_port_in_use(each)]
     if taken:
-        say(
+        print_message(
             f"WARNING: another program uses {', '.join(taken)}, so nodes with these addresses cannot start. Stop it, "
             f"or remove {directory} and choose other ports with {'--at' if at else '--base-port'}."
         )
 
 
-def _source(context: click.Context, from_snapshot: Path | None, from_store: Path | None) -> StateLoader | None:
-    """The earlier cluster whose state is asked for, if any."""
-    given = [name for name in _NOT_RESTORED if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+def _choose_restore_source(
+    context: click.Context, from_snapshot: Path | None, from_store: Path | None
+) -> StateLoader | None:
+    """Return a loader for the state of the earlier cluster that the options name, or None if they name none."""
+    given = [
+        name
+        for name in _OPTIONS_INVALID_WITH_RESTORE
+        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE
+    ]
     if (from_snapshot or from_store) and (given or (from_snapshot and from_store)):
         raise click.UsageError(
             "give only one of --from-snapshot and --from-store, and leave out --windows (the settings are "
@@ -246,36 +258,39 @@ def _source(context: click.Context, from_snapshot: Path | None, from_store: Path
 def create(
     directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None = None
 ) -> dict[str, Any]:
-    """Create all files of a cluster, with the state from ``source`` if it is given. Returns the content of
-    ``cluster.json``. After an error, nothing is left.
+    """Create all files of a cluster, with the state from ``source`` if it is given.
+
+    Return the content of ``cluster.json``. After an error, nothing is left.
 
     Raises:
-        FileExistsError: the directory is not empty.
-        OSError: something cannot be written.
-        Corrupt: the state cannot be restored.
+        FileExistsError: The directory is not empty.
+        OSError: A file cannot be written.
+        CorruptDataError: The state cannot be restored.
     """
     directory.mkdir(parents=True, exist_ok=True)
     if any(directory.iterdir()):
         raise FileExistsError(f"{directory} is not empty; a cluster is made in a new directory")
     try:
-        return _create(directory, plan, clock, entropy, source)
+        return _write_cluster_files(directory, plan, clock, entropy, source)
     except BaseException:
         for path in directory.iterdir():
             (shutil.rmtree if path.is_dir() else Path.unlink)(path)
         raise
 
 
-def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None) -> dict[str, Any]:
+def _write_cluster_files(
+    directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source: StateLoader | None
+) -> dict[str, Any]:
     chart, addresses = config.packaged_chart(), plan.addresses()
     earlier = None if source is None else source(directory / "restoring", chart)
     node_keys = {node: Key.generate() for node in addresses}
-    keys = {name: Key.generate() for name in (plan.people if earlier is None else RESTORED_KEYS)}
+    keys = {name: Key.generate() for name in (plan.people if earlier is None else KEYS_REGENERATED_ON_RESTORE)}
     genesis = Genesis(
         nonce=entropy.token(genesis_document.NONCE_BYTES).hex(),
         nodes=tuple(addresses),
         identities=(
-            *(Registered(name, key.principal, NODE_ROLES) for name, key in node_keys.items()),
-            *(Registered(name, key.principal, plan.people[name]) for name, key in keys.items()),
+            *(GenesisIdentity(name, key.principal, NODE_ROLES) for name, key in node_keys.items()),
+            *(GenesisIdentity(name, key.principal, plan.people[name]) for name, key in keys.items()),
         ),
         settings=dict(plan.settings),
         chart_hash=chart.hash if earlier is None else earlier.chart_hash,
@@ -285,21 +300,21 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
         routes="legacy" if plan.replaces and earlier is None else msgspec.UNSET,
     )
     cluster_id = genesis_document.cluster_id(genesis)
-    _write(directory / ".gitignore", b"*\n")  # keeps the private keys out of git if this is in a checkout
-    _write(directory / "genesis.json", genesis_document.encode(genesis))
-    license = development_license(keys["provider"], cluster_id, genesis.created_ms)
-    _write(directory / "license.json", canonical.encode(license))
+    _write_new_file(directory / ".gitignore", b"*\n")  # keeps the private keys out of git if this is in a checkout
+    _write_new_file(directory / "genesis.json", genesis_document.encode(genesis))
+    license = sign_development_license(keys["provider"], cluster_id, genesis.created_ms)
+    _write_new_file(directory / "license.json", canonical.encode(license))
     (directory / "keys").mkdir(mode=0o700)
     for name, key in keys.items():
-        write_private(directory / "keys" / f"{name}.pem", key.pem())
-    _write_nodes(directory, cluster_id, plan, node_keys, clock)
-    homes = [config.load(directory / node / "swoosh.toml", {}) for node in addresses]
+        write_private_file(directory / "keys" / f"{name}.pem", key.pem())
+    _write_node_directories(directory, cluster_id, plan, node_keys, clock)
+    homes = [config.load_config(directory / node / "swoosh.toml", {}) for node in addresses]
     if earlier is None:
         for settings in homes:
             store_files.create_store(settings, genesis, chart, entropy)
     else:
         restore.create_restored_stores(homes, earlier, genesis, chart, entropy, clock.wall_us())
-    cluster = summary(cluster_id, addresses)
+    cluster = build_cluster_summary(cluster_id, addresses)
     if earlier is not None:
         origin = earlier.origin
         cluster["origin"] = {
@@ -308,7 +323,7 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
             "cluster_hash": origin.cluster_hash,
             "known": earlier.completeness,
         }
-    _write(directory / SUMMARY, canonical.encode(cluster))
+    _write_new_file(directory / NODE_LIST_FILE_NAME, canonical.encode(cluster))
     sync_tree(directory)
     return cluster
 
@@ -318,43 +333,47 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
 
 def _make_first_store(home: Path, beginning: Path, node: str) -> None:
     try:
-        settings = config.load(home / "swoosh.toml")
+        settings = config.load_config(home / "swoosh.toml")
         if settings.node_id != node:
-            fail(f"{home} is the directory of {settings.node_id}, not of {node}")
+            exit_with_error(f"{home} is the directory of {settings.node_id}, not of {node}")
         if not settings.genesis_path.exists():
-            _write(settings.genesis_path, beginning.read_bytes())
-        genesis, chart = settings.genesis(), config.packaged_chart()
+            _write_new_file(settings.genesis_path, beginning.read_bytes())
+        genesis, chart = settings.load_genesis(), config.packaged_chart()
         if genesis.origin:
-            fail("this cluster was restored: bring the node's whole directory here, with the store that init made")
+            exit_with_error(
+                "this cluster was restored: bring the node's whole directory here, with the store that init made"
+            )
         if genesis_document.encode(genesis) != beginning.read_bytes():
-            fail(f"{beginning} is not the genesis that {home / 'swoosh.toml'} names")
+            exit_with_error(f"{beginning} is not the genesis that {home / 'swoosh.toml'} names")
         if set(settings.members) != set(genesis.nodes):
-            fail(
+            exit_with_error(
                 f"members: {sorted(settings.members)}, but the genesis names {sorted(genesis.nodes)}. If the members "
                 "have changed, make the store with swoosh serve --rejoin"
             )
-        run(_check_nothing_began(settings, SystemClock()))
+        run_async_command(_check_cluster_not_started(settings, SystemClock()))
         store_files.create_store(settings, genesis, chart, SystemEntropy())
     except (config.Misconfigured, OSError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     file = quote(str(home / "swoosh.toml"))
-    say(f"Made the store of {node}.{settings.cluster_id}. Start it: swoosh serve --config {file}")
+    print_message(f"Made the store of {node}.{settings.cluster_id}. Start it: swoosh serve --config {file}")
 
 
-async def _check_nothing_began(settings: Config, clock: Clock) -> None:
+async def _check_cluster_not_started(settings: NodeConfig, clock: Clock) -> None:
     """Make sure that no other member has started, from the length of its log. An unused log has one entry."""
-    peers = PeerHttp(settings.credentials(), settings.cluster_id, settings.members)
+    peers = PeerHttpClient(settings.load_peer_credentials(), settings.cluster_id, settings.members)
     try:
         for peer in sorted(settings.members.keys() - {settings.node_id}):
             try:
-                last = await within(clock, ASK_SECONDS, LOG.ask(peers, peer, ""))
-            except Misunderstood as error:
-                fail(f"{error}; cannot tell whether the cluster has started")
-            except (Unreachable, TimeoutError):
-                say(f"{peer} does not answer; assuming that it has not started either")
+                last = await run_with_timeout(
+                    clock, PEER_QUERY_TIMEOUT_SECONDS, LAST_LOG_INDEX_CALL.send_to_peer(peers, peer, "")
+                )
+            except IncompatiblePeerError as error:
+                exit_with_error(f"{error}; cannot tell whether the cluster has started")
+            except (UnreachableError, TimeoutError):
+                print_message(f"{peer} does not answer; assuming that it has not started either")
                 continue
             if last > 1:
-                fail(
+                exit_with_error(
                     f"the cluster has started: the log of {peer} has {last} entries. {settings.node_id} may have voted "
                     "in it. Use swoosh serve --rejoin, then swoosh member replace"
                 )
@@ -365,8 +384,13 @@ async def _check_nothing_began(settings: Config, clock: Clock) -> None:
 # --- what a cluster is made of ----------------------------------------------------------------------------------------
 
 
-def development_license(provider: Key, cluster_id: str, now_ms: int, life_ms: int = LICENSE_LIFE_MS) -> dict[str, Any]:
-    """A development license: a fact signed by the provider, which a node's built-in license provider repeats."""
+def sign_development_license(
+    provider: Key, cluster_id: str, now_ms: int, life_ms: int = LICENSE_LIFETIME_MS
+) -> dict[str, Any]:
+    """Build a development license.
+
+    It is a fact signed by the provider, which a node's built-in license provider repeats.
+    """
     until = now_ms + life_ms
     fact = {
         "kind": "license",
@@ -383,27 +407,33 @@ def development_license(provider: Key, cluster_id: str, now_ms: int, life_ms: in
 def renew_license(directory: Path, cluster_id: str, clock: Clock) -> None:
     """Give the cluster in a directory that ``create`` made a fresh development license."""
     provider = Key.load(directory / "keys" / "provider.pem")
-    license = development_license(provider, cluster_id, clock.wall_us() // 1000)
+    license = sign_development_license(provider, cluster_id, clock.wall_us() // 1000)
     (directory / "license.json").write_bytes(canonical.encode(license))
 
 
-def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mapping[str, Key], clock: Clock) -> None:
+def _write_node_directories(
+    directory: Path, cluster_id: str, plan: Plan, node_keys: Mapping[str, Key], clock: Clock
+) -> None:
     addresses = plan.addresses()
     now = datetime.fromtimestamp(clock.wall_us() // 1_000_000, UTC)
-    begin = now - CLOCK_SLACK
-    authority = certificates.make_authority(cluster_id, not_before=begin, not_after=now + AUTHORITY_LIFE)
-    certificates.write_authority(directory, authority)
+    begin = now - CLOCK_SKEW_ALLOWANCE
+    authority = certificates.create_authority(cluster_id, not_before=begin, not_after=now + AUTHORITY_LIFETIME)
+    certificates.write_authority_files(directory, authority)
     members = {node: peer for node, (_, peer) in addresses.items()}
-    identity, offline = secret_files.new_identity()
-    write_private(directory / "offline.key", identity)
+    identity, offline = secret_files.generate_identity()
+    write_private_file(directory / "offline.key", identity)
     for node, (http, peer) in addresses.items():
         home = directory / node
         home.mkdir(mode=0o700)
         name = PeerName(node, cluster_id)
-        certificate = certificates.make_node(authority, name, not_before=begin, not_after=now + CERTIFICATE_LIFE)
-        credentials = certificates.write_node(home, authority.certificate, certificate)
-        write_secrets(home, [offline], {config.TLS_KEY: credentials.key, "node.pem.age": node_keys[node].pem()})
-        text = config.render(
+        certificate = certificates.issue_node_certificate(
+            authority, name, not_before=begin, not_after=now + CERTIFICATE_LIFETIME
+        )
+        credentials = certificates.write_node_certificates(home, authority.certificate, certificate)
+        write_secrets(
+            home, [offline], {config.TLS_KEY_FILE_NAME: credentials.key, "node.pem.age": node_keys[node].pem()}
+        )
+        text = config.render_config_file(
             node=node,
             cluster_id=cluster_id,
             http=plan.listens(http),
@@ -413,20 +443,20 @@ def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mappin
             replaces=plan.replaces,
             private=plan.private,
         )
-        _write(home / "swoosh.toml", text.encode())
+        _write_new_file(home / "swoosh.toml", text.encode())
 
 
 def write_secrets(home: Path, offline: Sequence[str], plain: Mapping[str, bytes]) -> None:
     """Create the node's identity, and encrypt its secrets for it and for the offline recipients."""
-    identity, recipient = secret_files.new_identity()
-    write_private(home / "age.key", identity)
-    _write(home / "recipients.txt", "\n".join(["# this node", recipient, "# offline", *offline, ""]).encode())
+    identity, recipient = secret_files.generate_identity()
+    write_private_file(home / "age.key", identity)
+    _write_new_file(home / "recipients.txt", "\n".join(["# this node", recipient, "# offline", *offline, ""]).encode())
     for name, content in plain.items():
-        write_private(home / name, secret_files.seal(content, [recipient, *offline]))
+        write_private_file(home / name, secret_files.encrypt_for_recipients(content, [recipient, *offline]))
 
 
-def summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) -> dict[str, Any]:
-    """The content of ``cluster.json``."""
+def build_cluster_summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) -> dict[str, Any]:
+    """Build the content of ``cluster.json``."""
     nodes = [
         {
             "id": node,
@@ -439,15 +469,15 @@ def summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) -
     return {"cluster_id": cluster_id, "nodes": nodes}
 
 
-def places_of(at: tuple[str, ...]) -> tuple[Address, ...]:
-    """The addresses in ``--at``, one per node.
+def parse_node_addresses(at: tuple[str, ...]) -> tuple[Address, ...]:
+    """Parse the addresses in ``--at``, one per node.
 
     Raises:
-        click.BadParameter: an address or the number of nodes is not valid, or two nodes need the same port.
+        click.BadParameter: An address or the number of nodes is not valid, or two nodes need the same port.
     """
     places = tuple(config.parse_address(text) for text in at if config.is_address(text))
-    if len(places) < len(at) or any(not 0 < port <= PORT_MAX - PEER_PORT_OFFSET for _, port in places):
-        raise click.BadParameter(f"--at: expected HOST:PORT with a port up to {PORT_MAX - PEER_PORT_OFFSET}; got {at}")
+    if len(places) < len(at) or any(not 0 < port <= MAX_PORT - PEER_PORT_OFFSET for _, port in places):
+        raise click.BadParameter(f"--at: expected HOST:PORT with a port up to {MAX_PORT - PEER_PORT_OFFSET}; got {at}")
     if at and len(at) not in CLUSTER_SIZES:
         raise click.BadParameter(f"--at: {len(at)} nodes; a cluster has {', '.join(map(str, CLUSTER_SIZES))}")
     if len({(host, port + offset) for host, port in places for offset in (0, PEER_PORT_OFFSET)}) < 2 * len(at):
@@ -455,11 +485,11 @@ def places_of(at: tuple[str, ...]) -> tuple[Address, ...]:
     return places
 
 
-def window_settings(text: str) -> dict[str, Any]:
-    """The settings for ``--windows``, as far as they differ from the defaults.
+def parse_window_settings(text: str) -> dict[str, Any]:
+    """Convert the value of ``--windows`` to the settings that differ from the defaults.
 
     Raises:
-        click.BadParameter: the value is not valid.
+        click.BadParameter: The value is not valid.
     """
     kind, _, seconds = text.partition(":")
     if text in ("always_open", "backbeat"):
@@ -469,6 +499,6 @@ def window_settings(text: str) -> dict[str, Any]:
     raise click.BadParameter("--windows: expected tidal:SECONDS (1 to 86400), always_open or backbeat")
 
 
-def _write(path: Path, data: bytes) -> None:
-    with new_file(path) as draft:
+def _write_new_file(path: Path, data: bytes) -> None:
+    with replace_file_atomically(path) as draft:
         draft.write_bytes(data)

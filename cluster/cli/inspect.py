@@ -1,6 +1,6 @@
-"""``swoosh status``, ``health``, ``projects`` and ``state``: read-only reports about a cluster.
+"""Implements ``swoosh status``, ``health``, ``projects`` and ``state``, which print read-only reports about a cluster.
 
-The overall verdict uses the answers of all endpoints, never one node's report about the others.
+The overall verdict uses the responses of all endpoints, never one node's report about the others.
 """
 
 from __future__ import annotations
@@ -14,24 +14,31 @@ from typing import Any, NamedTuple
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.disks import print_disks
-from cluster.cli.erased import erasure_in, sentence_about
-from cluster.cli.errors import run
-from cluster.cli.formatting import short
-from cluster.cli.messages import fail, say
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.disks import print_disk_table
+from cluster.cli.erased import describe_erasure, extract_erasure
+from cluster.cli.errors import run_async_command
+from cluster.cli.formatting import shorten_hash
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
-from cluster.cli.project_status import attention_lines, status_in, status_lines, summary
-from cluster.cli.queries import PROJECTS_READ, place, projects_of
+from cluster.cli.project_status import (
+    format_attention_lines,
+    format_status_lines,
+    parse_project_status,
+    summarize_awaited_items,
+)
+from cluster.cli.queries import PROJECTS_PER_PAGE, iter_project_rows, resolve_log_position
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected
-from swoosh.project_status import Condition
+from swoosh.project_status import ProjectCondition
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
-WATCH_SECONDS = 1.0
-STATUS_SECONDS = 1.8
-"""How long ``swoosh status`` waits for a node. A frozen one never answers, and the others know that by then."""
+WATCH_INTERVAL_SECONDS = 1.0
+STATUS_TIMEOUT_SECONDS = 1.8
+"""``swoosh status`` waits this long for a node. A frozen node never responds, and the others have noticed that by
+then.
+"""
 STATUS_COLUMNS = (
     "NODE",
     "ROLE",
@@ -44,7 +51,7 @@ STATUS_COLUMNS = (
     "VERSION",
     "TROUBLE",
 )
-_OPEN_READS = (
+_OPEN_READ_WARNINGS = (
     (
         {"whoosh": "token", "state": "anybody"},
         "WHOOSH's routes need a token, but /state shows the same projects and tasks to anybody. To close it, set "
@@ -56,14 +63,16 @@ _OPEN_READS = (
         "their callers tokens, and remove anonymous under [whoosh] in swoosh.toml.",
     ),
 )
-"""Values of `readers` in a node's report with which only one of two ways to the same data is closed."""
+"""Pairs each value of `readers` in a node's report that protects only one of two routes to the same data with a
+warning.
+"""
 
-Report = dict[str, Any]
-"""One node's answer to ``GET /health``."""
+HealthReport = dict[str, Any]
+"""Holds one node's response to ``GET /health``."""
 
 
-class Verdict(IntEnum):
-    """The state of the cluster; also the exit code of ``swoosh health``."""
+class ClusterHealth(IntEnum):
+    """Classifies the cluster's health. Its value is also the exit code of ``swoosh health``."""
 
     HEALTHY = 0
     DEGRADED = 1
@@ -72,8 +81,8 @@ class Verdict(IntEnum):
     UNREACHABLE = 4
 
 
-class Agreement(NamedTuple):
-    """How many nodes have the same state at the same index, out of all nodes."""
+class StateAgreement(NamedTuple):
+    """Counts how many of all nodes have the same state at the same index."""
 
     agreeing: int
     nodes: int
@@ -85,70 +94,71 @@ class Agreement(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
-    """The reports of the endpoints that answered, and the errors of the others.
+class ClusterSurvey:
+    """Holds the reports of the endpoints that responded, and the errors of the others.
 
-    ``members`` is what a node that answered knows of every member, from `GET /members`; only ``swoosh status`` asks.
-    ``refusal`` is why no node told it. ``removed`` are former members that have answered; their reports do not count.
-    ``projects`` is the first page of `GET /projects`, for which also only ``swoosh status`` asks.
+    ``members`` holds the rows of `GET /members`, and ``refusal`` says why no node returned them. ``projects`` holds the
+    first page of `GET /projects`. Only ``swoosh status`` fetches these. ``removed`` lists the former members that
+    responded, whose reports do not count.
     """
 
-    reports: dict[str, Report]
+    reports: dict[str, HealthReport]
     silent: dict[str, str]
-    members: dict[str, Report] = field(default_factory=dict)
+    members: dict[str, HealthReport] = field(default_factory=dict)
     refusal: str = ""
     removed: tuple[str, ...] = ()
-    projects: Report = field(default_factory=dict)
+    projects: HealthReport = field(default_factory=dict)
 
-    def without_removed(self) -> Survey:
-        """The same without the reports of former members, which no longer hear of the cluster."""
+    def exclude_removed_members(self) -> ClusterSurvey:
+        """Return a copy without the reports of former members, which no longer get updates from the cluster."""
         removed = tuple(sorted(node for node, report in self.reports.items() if report.get("removed")))
         reports = {node: report for node, report in self.reports.items() if node not in removed}
         return replace(self, reports=reports, removed=removed)
 
     @property
-    def verdict(self) -> Verdict:
-        """The worst state that is certain."""
+    def verdict(self) -> ClusterHealth:
+        """Return the worst health status that the reports prove."""
         if not self.reports:
-            return Verdict.UNREACHABLE
-        if self._diverged():
-            return Verdict.DIVERGED
+            return ClusterHealth.UNREACHABLE
+        if self._has_diverged():
+            return ClusterHealth.DIVERGED
         if not any(report["consensus"]["leader"] and report["consensus"]["quorum"] for report in self.reports.values()):
-            return Verdict.NO_LEADER
-        all_well = not self.silent and all(map(_is_well, self.reports.values()))
-        return Verdict.HEALTHY if all_well else Verdict.DEGRADED
+            return ClusterHealth.NO_LEADER
+        all_well = not self.silent and all(map(_is_fully_healthy, self.reports.values()))
+        return ClusterHealth.HEALTHY if all_well else ClusterHealth.DEGRADED
 
     @property
     def leader(self) -> str | None:
-        """The leader of the newest term, according to a node that hears a majority."""
+        """Return the leader of the newest term, according to a node that reaches a majority."""
         heard = [said["consensus"] for said in self.reports.values() if said["consensus"]["quorum"]]
         newest = max(heard, key=lambda consensus: int(consensus["term"]), default={"leader": None})
         return newest["leader"] or None
 
     @property
-    def unreachable(self) -> list[str]:
-        """The members that did not answer, and that no member which did can reach."""
+    def unreachable_members(self) -> list[str]:
+        """List the members that did not respond, and that no responding member can reach."""
         peers = [peer for report in self.reports.values() for peer in report["consensus"]["peers"]]
         reached = {peer["id"] for peer in peers if peer["reachable"]} | self.reports.keys()
         return sorted({peer["id"] for peer in peers} - reached)
 
     @property
-    def faults_left(self) -> int:
-        """How many more nodes may fail, according to the nodes that hear a majority."""
+    def fault_tolerance(self) -> int:
+        """Return how many more nodes may fail, according to the nodes that reach a majority."""
         heard = [r["consensus"]["faults_left"] for r in self.reports.values() if r["consensus"]["quorum"]]
         return max(heard, default=0)
 
-    def warnings(self) -> Iterator[str]:
-        """Changes of members, settings that differ, and where anybody can read what seems to need a token. All may be
-        intended, so the verdict ignores them."""
-        yield from self.changes_of_members()
-        yield from self.differences()
-        for readers, warning in _OPEN_READS:
+    def iter_warnings(self) -> Iterator[str]:
+        """Yield warnings about membership changes, differing settings, and data that anybody can read although it
+        seems to need a token. All of these may be intended, so the verdict ignores them.
+        """
+        yield from self.describe_member_changes()
+        yield from self.describe_setting_differences()
+        for readers, warning in _OPEN_READ_WARNINGS:
             if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
 
-    def changes_of_members(self) -> Iterator[str]:
-        """A change that is in progress, and former members that are still among the endpoints."""
+    def describe_member_changes(self) -> Iterator[str]:
+        """Describe a membership change in progress, and any former members that are still among the endpoints."""
         if change := next(filter(None, (report.get("member_change") for report in self.reports.values())), None):
             waiting = "".join(f"; {node} {reason}" for node, reason in change["waiting_for"].items())
             yield (
@@ -158,18 +168,22 @@ class Survey:
         for node in self.removed:
             yield f"{node} was removed from the cluster. Take it out of --endpoint or SWOOSH_ENDPOINTS."
 
-    def differences(self) -> Iterator[str]:
-        """Each setting that must be equal on all nodes and is not, as the node sees it that differs from most."""
-        said = {node: report.get("settings_differ", {}) for node, report in sorted(self.reports.items())}
-        for setting in sorted({setting for differing in said.values() for setting in differing}):
-            node = max(said, key=lambda node: len(said[node].get(setting, ())))
+    def describe_setting_differences(self) -> Iterator[str]:
+        """Describe each setting that must be equal on all nodes but is not, from the view of the node that differs
+        from most others.
+        """
+        differing_by_node = {node: report.get("settings_differ", {}) for node, report in sorted(self.reports.items())}
+        for setting in sorted({setting for differing in differing_by_node.values() for setting in differing}):
+            node = max(differing_by_node, key=lambda node: len(differing_by_node[node].get(setting, ())))
             yield (
-                f"Settings differ: {node} has another {setting} than {' and '.join(said[node][setting])}. "
+                f"Settings differ: {node} has another {setting} than {' and '.join(differing_by_node[node][setting])}. "
                 "Make it equal on all nodes; see docs/troubleshooting.md#settings-differ."
             )
 
-    def agreement(self) -> Agreement | None:
-        """The largest group of verified nodes with the same hash at the same index; None if there is none."""
+    def find_agreement(self) -> StateAgreement | None:
+        """Find the largest group of verified nodes with the same hash at the same index. Return None if there is
+        none.
+        """
         found = Counter(
             (report["consensus"]["last_applied"], report["cluster_hash"])
             for report in self.reports.values()
@@ -178,36 +192,36 @@ class Survey:
         if not found:
             return None
         (index, cluster_hash), agreeing = max(found.items(), key=lambda entry: (entry[1], entry[0]))
-        return Agreement(agreeing, len(self.reports) + len(self.silent), index, cluster_hash)
+        return StateAgreement(agreeing, len(self.reports) + len(self.silent), index, cluster_hash)
 
-    def rows(self) -> Iterator[tuple[Any, ...]]:
-        """The rows of the status table. A node that did not answer is shown as the others see it."""
+    def iter_table_rows(self) -> Iterator[tuple[Any, ...]]:
+        """Yield the rows of the status table. A node that did not respond is shown as the others see it."""
         newest = max((report["consensus"]["commit_index"] for report in self.reports.values()), default=0)
-        seen = self._seen_by_leader()
-        for node in sorted(self.reports.keys() | seen.keys() | self.members.keys()):
-            peer, member = seen.get(node, {}), self.members.get(node, {})
+        peers = self._get_leader_view_of_peers()
+        for node in sorted(self.reports.keys() | peers.keys() | self.members.keys()):
+            peer, member = peers.get(node, {}), self.members.get(node, {})
             is_reached = (peer or member).get("reachable")
-            told, trouble = member, member.get("trouble")
+            details, problem = member, member.get("trouble")
             if report := self.reports.get(node):
-                said = report["consensus"]
-                applied = said["last_applied"]
-                log = (said["role"], said["term"], said["commit_index"], applied, newest - applied)
-                told, trouble = report, trouble or report.get("reason")
+                consensus = report["consensus"]
+                applied = consensus["last_applied"]
+                log = (consensus["role"], consensus["term"], consensus["commit_index"], applied, newest - applied)
+                details, problem = report, problem or report.get("reason")
             elif is_reached and member.get("role", "unknown") != "unknown":
                 log = tuple(member[name] for name in ("role", "term", "commit_index", "applied_index", "lag"))
             else:
                 log = (None if is_reached else "unreachable", None, None, peer.get("match_index"), peer.get("lag"))
-                told = {}
+                details = {}
             contact = f"{peer['last_contact_ms']} ms" if peer.get("last_contact_ms") is not None else None
-            yield node, *log, contact, short(told.get("cluster_hash")), told.get("version"), trouble
+            yield node, *log, contact, shorten_hash(details.get("cluster_hash")), details.get("version"), problem
 
-    def _seen_by_leader(self) -> dict[str, Any]:
+    def _get_leader_view_of_peers(self) -> dict[str, Any]:
         for node, report in sorted(self.reports.items()):
             if report["consensus"]["leader"] == node:
                 return {peer["id"]: peer for peer in report["consensus"]["peers"]}
         return {}
 
-    def _diverged(self) -> bool:
+    def _has_diverged(self) -> bool:
         at_index: dict[int, str] = {}
         for report in self.reports.values():
             index, found = report["consensus"]["last_applied"], report["cluster_hash"]
@@ -216,59 +230,74 @@ class Survey:
         return False
 
 
-def _is_well(report: Report) -> bool:
-    """Whether a node reports no problem with itself, the others or the license. Projects wait without a license."""
+def _is_fully_healthy(report: HealthReport) -> bool:
+    """Return whether a node reports no problem with itself, the others or the license. Projects wait without a
+    license.
+    """
     return report["status"] == "healthy" and report["licensed"] is not False and not report["degraded"]
 
 
-async def survey(endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT) -> Survey:
-    """Ask every endpoint once, at the same time; ``timeout`` in seconds for each."""
-    answers = await asyncio.gather(*(_ask(endpoint, timeout, "/health", project=project) for endpoint in endpoints))
+async def survey_endpoints(endpoints: Sequence[str], timeout: float, project: str = DEFAULT_PROJECT) -> ClusterSurvey:
+    """Request the health report of every endpoint once, concurrently. ``timeout`` is in seconds, for each endpoint."""
+    answers = await asyncio.gather(
+        *(_get_once_or_error(endpoint, timeout, "/health", project=project) for endpoint in endpoints)
+    )
     reports = {report["node"]: report for report in answers if isinstance(report, dict)}
     pairs = zip(endpoints, answers, strict=True)
     silent = {endpoint: str(said) for endpoint, said in pairs if isinstance(said, ClientError)}
-    return Survey(reports, silent)
+    return ClusterSurvey(reports, silent)
 
 
-def _stopped(connection: Connection) -> Survey | None:
-    """The survey of a repository's own nodes if they are stopped. Whatever has their ports now must not be asked."""
+def _survey_if_stopped(connection: CommandConnection) -> ClusterSurvey | None:
+    """Return an empty survey if the repository's own nodes are stopped, because another program may now have their
+    ports.
+    """
     if not (connection.own_nodes and connection.is_stopped):
         return None
     why = f"the nodes of {connection.own_nodes.home.top} are stopped; `swoosh up` starts them"
-    return Survey({}, dict.fromkeys(connection.endpoints, why))
+    return ClusterSurvey({}, dict.fromkeys(connection.endpoints, why))
 
 
-async def survey_cluster(connection: Connection, project: str = DEFAULT_PROJECT) -> Survey:
-    """The ``survey`` of a command's cluster."""
-    return _stopped(connection) or (await survey(connection.endpoints, connection.timeout, project)).without_removed()
+async def survey_cluster(connection: CommandConnection, project: str = DEFAULT_PROJECT) -> ClusterSurvey:
+    """Survey the endpoints of a command's cluster, leaving out former members."""
+    return (
+        _survey_if_stopped(connection)
+        or (await survey_endpoints(connection.endpoints, connection.timeout, project)).exclude_removed_members()
+    )
 
 
-async def known_members(
+async def fetch_member_reports(
     endpoints: Sequence[str], timeout: float, token: str | None = None
-) -> tuple[dict[str, Report], str]:
-    """What the nodes know of every member, or why they refused to tell."""
-    answers = await asyncio.gather(*(_ask(endpoint, timeout, "/members", token) for endpoint in endpoints))
+) -> tuple[dict[str, HealthReport], str]:
+    """Fetch the nodes' reports on every member. Also return the reason if the nodes refused the request."""
+    answers = await asyncio.gather(
+        *(_get_once_or_error(endpoint, timeout, "/members", token) for endpoint in endpoints)
+    )
     told = [answer for answer in answers if isinstance(answer, dict) and not answer.get("removed")]
     refusal = "" if told else next((str(answer) for answer in answers if isinstance(answer, Rejected)), "")
-    return combined({answer["node"]: {row["id"]: row for row in answer["members"]} for answer in told}), refusal
+    return merge_member_reports(
+        {answer["node"]: {row["id"]: row for row in answer["members"]} for answer in told}
+    ), refusal
 
 
-async def first_projects(endpoints: Sequence[str], timeout: float, token: str | None) -> Report:
+async def fetch_first_project_page(endpoints: Sequence[str], timeout: float, token: str | None) -> HealthReport:
     """Return the first page of projects from the first of these nodes that gives it, and otherwise no page."""
     for endpoint in endpoints:
-        page = await _ask(endpoint, timeout, "/projects", token, limit=PROJECTS_READ, consistency="local")
+        page = await _get_once_or_error(
+            endpoint, timeout, "/projects", token, limit=PROJECTS_PER_PAGE, consistency="local"
+        )
         if isinstance(page, dict):
             return page
     return {}
 
 
-def combined(found: Mapping[str, Mapping[str, Report]]) -> dict[str, Report]:
-    """The answer that covers most members, and which nodes cannot reach a member that others can.
+def merge_member_reports(found: Mapping[str, Mapping[str, HealthReport]]) -> dict[str, HealthReport]:
+    """Return the response that covers the most members, noting which nodes cannot reach a member that others can.
 
-    ``found`` has the rows of each node that answered.
+    ``found`` has the rows of each node that responded.
     """
 
-    def trouble(member: str, row: Report) -> str | None:
+    def trouble(member: str, row: HealthReport) -> str | None:
         away = [node for node, rows in sorted(found.items()) if rows.get(member, row)["role"] == "unknown"]
         return row.get("trouble") or (f"{' and '.join(away)} cannot reach it" if away else None)
 
@@ -276,14 +305,14 @@ def combined(found: Mapping[str, Mapping[str, Report]]) -> dict[str, Report]:
     return {member: {**row, "trouble": trouble(member, row)} for member, row in widest.items()}
 
 
-async def _ask(
+async def _get_once_or_error(
     endpoint: str, timeout: float, path: str, token: str | None = None, **query: str
-) -> Report | ClientError:
+) -> HealthReport | ClientError:
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
     async with Client([endpoint], token=token, policy=once) as client:
         try:
-            report: Report = await client.get(path, **query)
+            report: HealthReport = await client.get(path, **query)
         except ClientError as error:
             return error
         return report
@@ -294,131 +323,138 @@ async def _ask(
 
 @click.command(epilog="Example: swoosh status --endpoint http://127.0.0.1:8101 --endpoint http://127.0.0.1:8102")
 @click.option("--watch", is_flag=True, help="Repeat every second, until interrupted.")
-@connected
-def status(connection: Connection, watch: bool) -> None:
+@connection_options
+def status(connection: CommandConnection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
     It also lists the projects that are held or degraded, or wait for a person, with what to type.
 
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
-    patience = min(connection.timeout, STATUS_SECONDS)
+    patience = min(connection.timeout, STATUS_TIMEOUT_SECONDS)
 
-    async def look() -> Survey:
+    async def look() -> ClusterSurvey:
         found, (members, refusal) = await asyncio.gather(
-            survey(connection.endpoints, patience),
-            known_members(connection.endpoints, patience, connection.token),
+            survey_endpoints(connection.endpoints, patience),
+            fetch_member_reports(connection.endpoints, patience, connection.token),
         )
         answering = [each for each in connection.endpoints if each not in found.silent]
-        page = await first_projects(answering, patience, connection.token) if found.leader else {}
-        return replace(found.without_removed(), members=members, refusal=refusal, projects=page)
+        page = await fetch_first_project_page(answering, patience, connection.token) if found.leader else {}
+        return replace(found.exclude_removed_members(), members=members, refusal=refusal, projects=page)
 
-    async def show() -> Verdict:
+    async def show() -> ClusterHealth:
         clock = SystemClock()
         while True:
-            found = _stopped(connection) or await look()
-            if watch and not connection.as_json:
+            found = _survey_if_stopped(connection) or await look()
+            if watch and not connection.is_json_output:
                 click.clear()
-            print_status(found, as_json=connection.as_json)
+            print_status(found, as_json=connection.is_json_output)
             if not watch:
                 return found.verdict
-            await clock.sleep(WATCH_SECONDS)
+            await clock.sleep(WATCH_INTERVAL_SECONDS)
 
-    verdict = run(show())
-    if verdict >= Verdict.NO_LEADER:
+    verdict = run_async_command(show())
+    if verdict >= ClusterHealth.NO_LEADER:
         raise click.exceptions.Exit(int(verdict))
 
 
-def print_status(found: Survey, *, as_json: bool = False) -> None:
+def print_status(found: ClusterSurvey, *, as_json: bool = False) -> None:
     """Print the status table and a summary."""
-    agreement, projects = found.agreement(), found.projects.get("projects", [])
+    agreement, projects = found.find_agreement(), found.projects.get("projects", [])
     if as_json:
         agree = agreement._asdict() if agreement else None
         said = {"nodes": found.reports, "members": found.members, "silent": found.silent, "leader": found.leader}
-        overall = {"verdict": found.verdict.name.lower(), "faults_left": found.faults_left, "agree": agree}
-        statuses = {row["project"]: status for row in projects if (status := status_in(row))}
-        print_json({**said, **overall, "warnings": list(found.warnings()), "projects": statuses})
+        overall = {"verdict": found.verdict.name.lower(), "faults_left": found.fault_tolerance, "agree": agree}
+        statuses = {row["project"]: status for row in projects if (status := parse_project_status(row))}
+        print_json({**said, **overall, "warnings": list(found.iter_warnings()), "projects": statuses})
         return
-    print_table(STATUS_COLUMNS, found.rows())
-    print_disks(found.reports)
+    print_table(STATUS_COLUMNS, found.iter_table_rows())
+    print_disk_table(found.reports)
     for endpoint, reason in found.silent.items():
-        say(f"{endpoint} is silent: {reason}")
+        print_message(f"{endpoint} is silent: {reason}")
     if found.refusal:
-        say(
+        print_message(
             f"The column TROUBLE is incomplete, because the members' reports cannot be read: {found.refusal}. "
             "Give --token-file or SWOOSH_TOKEN."
         )
-    for warning in found.warnings():
-        say(warning)
-    for line in attention_lines(projects):
-        say(line)
+    for warning in found.iter_warnings():
+        print_message(warning)
+    for line in format_attention_lines(projects):
+        print_message(line)
     if found.projects.get("next"):
-        say(
+        print_message(
             f"Only the first {len(projects)} of {found.projects['total']} projects were checked; see `swoosh projects`."
         )
-    if found.verdict is Verdict.NO_LEADER:
-        missing = f": {', '.join(found.unreachable)} cannot be reached" if found.unreachable else " yet"
-        say(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
+    if found.verdict is ClusterHealth.NO_LEADER:
+        missing = f": {', '.join(found.unreachable_members)} cannot be reached" if found.unreachable_members else " yet"
+        print_message(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
     click.echo(f"leader: {found.leader or 'no leader'}")
-    click.echo(f"faults left: {found.faults_left}")
+    click.echo(f"faults left: {found.fault_tolerance}")
     click.echo(f"agree: {agreement or 'no node has verified its state yet'}")
 
 
 @click.command(epilog="Example: swoosh health --project atlas")
 @project_option
-@connected
-def health(connection: Connection, project: str) -> None:
+@connection_options
+def health(connection: CommandConnection, project: str) -> None:
     """Print the cluster's health in one word, for scripts and monitoring.
 
     Exit 0 if it is healthy, 1 if degraded, 2 if it has no leader, 3 if nodes have diverged, and 4 if it is unreachable.
     """
-    found = run(survey_cluster(connection, project))
-    if connection.as_json:
+    found = run_async_command(survey_cluster(connection, project))
+    if connection.is_json_output:
         print_json({"verdict": found.verdict.name.lower(), "nodes": found.reports, "silent": found.silent})
     else:
         click.echo(found.verdict.name.lower())
     for endpoint, reason in found.silent.items():
-        say(f"{endpoint} is silent: {reason}")
+        print_message(f"{endpoint} is silent: {reason}")
     for node, report in sorted(found.reports.items()):
         if report.get("reason"):
-            say(f"{node}: {report['reason']}")
-    for remark in (*found.changes_of_members(), *found.differences()):
-        say(remark)
+            print_message(f"{node}: {report['reason']}")
+    for remark in (*found.describe_member_changes(), *found.describe_setting_differences()):
+        print_message(remark)
     newest = max(found.reports.values(), key=lambda report: int(report["consensus"]["last_applied"]), default={})
-    if (state := status_in(newest)) and (project != DEFAULT_PROJECT or state.condition is not Condition.RUNNING):
-        say("\n".join(status_lines(project, state)))
+    if (state := parse_project_status(newest)) and (
+        project != DEFAULT_PROJECT or state.condition is not ProjectCondition.RUNNING
+    ):
+        print_message("\n".join(format_status_lines(project, state)))
     if found.verdict:
         raise click.exceptions.Exit(int(found.verdict))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):
-        fail(f"the cluster is healthy, but there is no project {project}")
+        exit_with_error(f"the cluster is healthy, but there is no project {project}")
 
 
 @click.command(epilog="Example: swoosh projects --endpoint http://127.0.0.1:8101")
-@connected
-def projects(connection: Connection) -> None:
+@connection_options
+def projects(connection: CommandConnection) -> None:
     """List all projects with their phases, and what each waits for.
 
     `swoosh explain --project NAME` says more, and what to type.
     """
 
     async def ask(client: Client) -> list[dict[str, Any]]:
-        return [row async for row in projects_of(client)]
+        return [row async for row in iter_project_rows(client)]
 
-    found = connection.ask(ask)
+    found = connection.run_with_client(ask)
     rows = (
         (
-            *(row["project"], _lifecycle(row["phases"]), row["phases"].get("Execution"), short(row["state_hash"])),
-            *(row.get("condition"), summary(status_in(row))),
+            *(
+                row["project"],
+                _get_lifecycle_phase(row["phases"]),
+                row["phases"].get("Execution"),
+                shorten_hash(row["state_hash"]),
+            ),
+            *(row.get("condition"), summarize_awaited_items(parse_project_status(row))),
         )
         for row in found
     )
     connection.show(found, ("PROJECT", "LIFECYCLE", "EXECUTION", "STATE-HASH", "CONDITION", "WAITS FOR"), rows)
-    if not connection.as_json:
-        for line in attention_lines(found):
-            say(line)
+    if not connection.is_json_output:
+        for line in format_attention_lines(found):
+            print_message(line)
 
 
-def _lifecycle(phases: Mapping[str, str]) -> str | None:
+def _get_lifecycle_phase(phases: Mapping[str, str]) -> str | None:
     return "ERASED" if phases.get("Retention") == "ERASED" else phases.get("Lifecycle")
 
 
@@ -435,8 +471,8 @@ def _lifecycle(phases: Mapping[str, str]) -> str | None:
 @click.option(
     "--at", help="Show the state as it was after this log index, or at this time, such as 2026-10-19T01:23:45Z."
 )
-@connected
-def state(connection: Connection, project: str, projection: str, consistency: str, at: str | None) -> None:
+@connection_options
+def state(connection: CommandConnection, project: str, projection: str, consistency: str, at: str | None) -> None:
     """Show a project's state: the phase and hash of each region.
 
     A region is one part of the state, such as tasks or council. See docs/statechart.md.
@@ -444,15 +480,19 @@ def state(connection: Connection, project: str, projection: str, consistency: st
 
     async def ask(client: Client) -> Any:
         query = {"project": project, "consistency": consistency} | ({"projection": projection} if projection else {})
-        query |= {} if at is None else {"at": await place(client, project, at)}
+        query |= {} if at is None else {"at": await resolve_log_position(client, project, at)}
         found = await client.get("/state", **query)
-        if erasure := erasure_in(found["projection"]):
-            say(await sentence_about(client, project, erasure))
+        if erasure := extract_erasure(found["projection"]):
+            print_message(await describe_erasure(client, project, erasure))
         return found
 
-    found = connection.ask(ask, attempt=connection.timeout)
+    found = connection.run_with_client(ask, attempt=connection.timeout)
     rows = (
-        (region, body.get("Phase") if isinstance(body, dict) else None, short(found["region_hashes"].get(region)))
+        (
+            region,
+            body.get("Phase") if isinstance(body, dict) else None,
+            shorten_hash(found["region_hashes"].get(region)),
+        )
         for region, body in found["projection"].items()
     )
     last = f"{found['state_hash']} at index {found['index']}, {found['hlc_last']}, from {found['node']}"

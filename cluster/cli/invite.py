@@ -1,4 +1,4 @@
-"""``swoosh invite``: prints the command with which a colleague or another machine joins a project."""
+"""Implements ``swoosh invite``, which prints the command with which a colleague or another machine joins a project."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ import click
 
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home, find_home
-from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
-from cluster.agents.local.pinned_key import endpoints_to_invite_to, keeping_pin
-from cluster.agents.local.project import address_of
+from cluster.agents.local.invitation import KEY_SEED_BYTES, InvitationToken, issue_invitation
+from cluster.agents.local.pinned_key import apply_known_pin, list_invitation_endpoints
+from cluster.agents.local.project import read_repository_address
 from cluster.agents.names import to_agent_name
-from cluster.agents.policy.startup.start import Rights
-from cluster.cli.connection import Connection, connected
+from cluster.agents.policy.startup.start import ProjectRights
+from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import key_option, project_option
-from cluster.cli.queries import state_of
+from cluster.cli.queries import fetch_state_or_exit
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import limits
@@ -33,10 +33,10 @@ HOUR_MS = 3_600_000
 @click.argument("name")
 @click.option(
     "--rights",
-    type=click.Choice([each.value for each in Rights]),
-    default=Rights.COLLEAGUE.value,
+    type=click.Choice([each.value for each in ProjectRights]),
+    default=ProjectRights.COLLEAGUE.value,
     show_default=True,
-    help=f"'colleague' may {Rights.COLLEAGUE.text}. 'agents' may only {Rights.AGENTS.text}.",
+    help=f"'colleague' may {ProjectRights.COLLEAGUE.text}. 'agents' may only {ProjectRights.AGENTS.text}.",
 )
 @click.option(
     "--hours",
@@ -48,9 +48,15 @@ HOUR_MS = 3_600_000
 @address_option("Where the other machine reaches the cluster, such as a tunnel or a load balancer")
 @project_option
 @key_option("An admin's key")
-@connected
+@connection_options
 def invite(
-    connection: Connection, name: str, rights: str, hours: float, addresses: tuple[str, ...], project: str, key: Key
+    connection: CommandConnection,
+    name: str,
+    rights: str,
+    hours: float,
+    addresses: tuple[str, ...],
+    project: str,
+    key: Key,
 ) -> None:
     """Invite a colleague or another machine to this project.
 
@@ -63,35 +69,37 @@ def invite(
         )
     valid_ms = max(1, round(hours * HOUR_MS))
 
-    async def make(client: Client) -> Invitation:
-        home = await _home_of(connection, project)
-        endpoints = endpoints_to_invite_to(home, connection.endpoints) if home else connection.endpoints
-        repository = await _repository(client, home, project)
-        cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(SEED_BYTES)
-        endpoints = await keeping_pin(addresses, endpoints, SystemClock()) or endpoints
-        made = Invitation(seed, name, Rights(rights), project, repository, cluster_id, endpoints)
-        await issue(client, made, valid_ms)
+    async def make(client: Client) -> InvitationToken:
+        home = await _find_matching_home(connection, project)
+        endpoints = list_invitation_endpoints(home, connection.endpoints) if home else connection.endpoints
+        repository = await _find_shared_remote_url(client, home, project)
+        cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(KEY_SEED_BYTES)
+        endpoints = await apply_known_pin(addresses, endpoints, SystemClock()) or endpoints
+        made = InvitationToken(seed, name, ProjectRights(rights), project, repository, cluster_id, endpoints)
+        await issue_invitation(client, made, valid_ms)
         return made
 
     try:
-        invitation = connection.ask(make, key)
+        invitation = connection.run_with_client(make, key)
     except (OSError, ValueError) as error:
-        fail(str(error))
-    command = f"swoosh join {invitation.text()} --agent claude"
-    if connection.as_json:
-        print_json({"name": name, "invitation": invitation.text(), "command": command})
+        exit_with_error(str(error))
+    command = f"swoosh join {invitation.to_text()} --agent claude"
+    if connection.is_json_output:
+        print_json({"name": name, "invitation": invitation.to_text(), "command": command})
         return
-    say(f"Send this to {name} as you would a password. It works once, within {duration_text(valid_ms)}:\n")
+    print_message(f"Send this to {name} as you would a password. It works once, within {duration_text(valid_ms)}:\n")
     click.echo(command)
-    say(f"\n{name} may then {invitation.rights.text} in {project}.")
-    say(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
+    print_message(f"\n{name} may then {invitation.rights.text} in {project}.")
+    print_message(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
     if all(map(is_loopback, invitation.endpoints)):
-        say("The latter works only here or through an SSH tunnel. For another address, invite again with --address.")
+        print_message(
+            "The latter works only here or through an SSH tunnel. For another address, invite again with --address."
+        )
     warn_of_plain_http(invitation.endpoints)
 
 
-async def _home_of(connection: Connection, project: str) -> Home | None:
-    """The repository around the present folder, if it belongs to this cluster and project."""
+async def _find_matching_home(connection: CommandConnection, project: str) -> Home | None:
+    """Return the repository that contains the current folder, if it belongs to this cluster and project."""
     with suppress(GitError, OSError, ValueError):
         home = await find_home(Path.cwd())
         member = home.membership()
@@ -100,16 +108,16 @@ async def _home_of(connection: Connection, project: str) -> Home | None:
     return None
 
 
-async def _repository(client: Client, home: Home | None, project: str) -> str:
-    """The address of the remote where machines share the project's branches."""
+async def _find_shared_remote_url(client: Client, home: Home | None, project: str) -> str:
+    """Return the URL of the remote on which machines share the project's branches."""
     if home is not None and not home.remote:
         raise ValueError(
             "machines share their work on a git remote, and none is set for that. Push this repository to one, then "
             "type `git config swoosh.remote origin` and start `swoosh up` again"
         )
     if home is not None:
-        return await address_of(home)
-    named: str = (await state_of(client, project, "Meta")).projection["Meta"]["Repository"]
+        return await read_repository_address(home)
+    named: str = (await fetch_state_or_exit(client, project, "Meta")).projection["Meta"]["Repository"]
     if not named:
         raise ValueError(f"the project {project} names no repository; invite from a clone, or name another --project")
     return named

@@ -1,4 +1,6 @@
-"""``swoosh join``: takes this machine into a project with an invitation, and then runs `swoosh up` if asked to."""
+"""Implements ``swoosh join``, which joins this machine to a project by invitation, and then runs `swoosh up` on
+request.
+"""
 
 from __future__ import annotations
 
@@ -11,28 +13,31 @@ import click
 import msgspec
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.invitation import Invitation
-from cluster.agents.local.joining import find_or_clone, join_by_invitation
-from cluster.agents.local.pinned_key import keeping_pin
-from cluster.cli.connection import address
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
-from cluster.cli.options import Command
+from cluster.agents.local.invitation import InvitationToken
+from cluster.agents.local.joining import find_or_clone_repository, join_by_invitation
+from cluster.agents.local.pinned_key import apply_known_pin
+from cluster.cli.connection import parse_endpoint
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import CommandFunction
 from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Invalid, Policy
 
-ANSWER_SECONDS = 10.0
-_NOT_WITH_INVITATION = ("join", "key", "token_file", "project", "nodes", "port", "hosts", "listen")
+RESPONSE_TIMEOUT_SECONDS = 10.0
+_OPTIONS_INVALID_WITH_INVITATION = ("join", "key", "token_file", "project", "nodes", "port", "hosts", "listen")
 
 
-def address_option(what: str) -> Callable[[Command], Command]:
-    """The option --address URL, checked; the command gets ``addresses``, with a scheme only if one was typed."""
+def address_option(what: str) -> Callable[[CommandFunction], CommandFunction]:
+    """Build the option --address URL.
+
+    The command gets the validated ``addresses``, each with a scheme only if one was typed.
+    """
 
     def check(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
         try:
             parts = [part for text in texts for part in text.replace(",", " ").split()]
-            return tuple(address(part).removeprefix("" if "://" in part else "http://") for part in parts)
+            return tuple(parse_endpoint(part).removeprefix("" if "://" in part else "http://") for part in parts)
         except Invalid as error:
             raise click.BadParameter(str(error)) from None
 
@@ -42,15 +47,17 @@ def address_option(what: str) -> Callable[[Command], Command]:
 
 
 def is_loopback(url: str) -> bool:
-    """Whether an endpoint is on the machine that uses it."""
+    """Return whether an endpoint is on the same machine as its client."""
     host = urlsplit(url).hostname or ""
     return host in ("localhost", "::1") or host.startswith("127.")
 
 
 def warn_of_plain_http(endpoints: tuple[str, ...]) -> None:
-    """Say so if commands for a joined machine cross the network unprotected."""
+    """Print a warning if a joined machine's requests would cross the network unencrypted."""
     if plain := [each for each in endpoints if each.startswith("http:") and not is_loopback(each)]:
-        say(f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust (docs/tls.md).")
+        print_message(
+            f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust (docs/tls.md)."
+        )
 
 
 @click.command(context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-…")
@@ -73,31 +80,31 @@ def join(
     them. If it is interrupted, run it again.
     """
     try:
-        invitation = Invitation.parse(text)
+        invitation = InvitationToken.parse(text)
     except ValueError as error:
-        fail(str(error))
+        exit_with_error(str(error))
     if addresses:
-        endpoints = run(keeping_pin(addresses, invitation.endpoints, SystemClock()))
+        endpoints = run_async_command(apply_known_pin(addresses, invitation.endpoints, SystemClock()))
         invitation = msgspec.structs.replace(invitation, endpoints=endpoints)
     starting = up.make_context("up", list(options), parent=context.parent)
     for option in up.params:
-        if option.name in _NOT_WITH_INVITATION and starting.params[option.name] not in (None, ()):
+        if option.name in _OPTIONS_INVALID_WITH_INVITATION and starting.params[option.name] not in (None, ()):
             raise click.UsageError(f"the invitation says which cluster and project to use: leave out {option.opts[0]}")
 
     async def enter() -> Path:
-        home = await find_or_clone(starting.params["repository"].absolute(), invitation, say)
-        await join_by_invitation(home, invitation, remote, Policy(budget=ANSWER_SECONDS), SystemClock())
+        home = await find_or_clone_repository(starting.params["repository"].absolute(), invitation, print_message)
+        await join_by_invitation(home, invitation, remote, Policy(budget=RESPONSE_TIMEOUT_SECONDS), SystemClock())
         return home.top
 
     try:
-        top = starting.params["repository"] = run(enter())
+        top = starting.params["repository"] = run_async_command(enter())
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error))
-    say(f"Joined {invitation.project} as {invitation.name}, who may {invitation.rights.text}.")
+        exit_with_error(str(error))
+    print_message(f"Joined {invitation.project} as {invitation.name}, who may {invitation.rights.text}.")
     warn_of_plain_http(invitation.endpoints)
     if not any(each.startswith("-") for each in options):
-        say(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
+        print_message(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
         return
-    say(f"Next time, type `swoosh up` with your options in {top}.")
+    print_message(f"Next time, type `swoosh up` with your options in {top}.")
     with starting:
         up.invoke(starting)

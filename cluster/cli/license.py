@@ -1,4 +1,4 @@
-"""``swoosh license``: the license file of a cluster that asks no license authority."""
+"""Implements ``swoosh license``, which writes the license file for a cluster that uses no license authority."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from pathlib import Path
 
 import click
 
-from cluster.cli.connection import Connection, endpoint_option, token_option
-from cluster.cli.errors import run
-from cluster.cli.identity import identities
-from cluster.cli.init import development_license
-from cluster.cli.messages import fail, say
+from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.errors import run_async_command
+from cluster.cli.identity import fetch_identity_entries
+from cluster.cli.init import sign_development_license
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import key_option
 from cluster.providers.license import ROLES
 from cluster.runtime.clock import SystemClock
 from swoosh import canonical
 from swoosh.client import ClientError, Key
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 
 DAY_MS = 86_400_000
-ASK_SECONDS = 2.0
+REQUEST_TIMEOUT_SECONDS = 2.0
 
 
 @click.group("license")
@@ -42,25 +42,31 @@ def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, 
     Copy it to every node; none needs a restart. The command first asks a node whether the cluster accepts licenses
     signed by this key.
     """
-    doubt = run(_doubt(Connection(endpoints, "json", ASK_SECONDS, token), cluster_id, key.principal))
+    doubt = run_async_command(
+        _check_license_signer(
+            CommandConnection(endpoints, "json", REQUEST_TIMEOUT_SECONDS, token), cluster_id, key.principal
+        )
+    )
     now_ms = SystemClock().wall_us() // 1000
     try:
         # Written into the file: a container that has it mounted would not see another file in its place.
-        path.write_bytes(canonical.encode(development_license(key, cluster_id, now_ms, days * DAY_MS)))
+        path.write_bytes(canonical.encode(sign_development_license(key, cluster_id, now_ms, days * DAY_MS)))
     except OSError as error:
-        fail(str(error))
-    say(f"{path} is valid until {time_text(now_ms + days * DAY_MS)[:10]}{doubt}.")
+        exit_with_error(str(error))
+    print_message(f"{path} is valid until {format_timestamp(now_ms + days * DAY_MS)[:10]}{doubt}.")
 
 
-async def _doubt(connection: Connection, cluster_id: str, signer: str) -> str:
-    """Fail if the cluster accepts no license by this signer. Otherwise what is left to say about it."""
+async def _check_license_signer(connection: CommandConnection, cluster_id: str, signer: str) -> str:
+    """End the command if the cluster accepts no license from this signer. Return a caveat if that could not be
+    checked.
+    """
     unless = f", if cluster {cluster_id} accepts licenses by this key"
     try:
-        async with connection.client() as client:
+        async with connection.create_client() as client:
             asked: str = (await client.get("/members"))["cluster_id"]
             if asked != cluster_id:
                 return f"{unless}: the nodes that were asked belong to cluster {asked}"
-            known = await identities(client)
+            known = await fetch_identity_entries(client)
     except ClientError as error:
         return f"{unless}: {error}"
     fitting = {
@@ -70,5 +76,5 @@ async def _doubt(connection: Connection, cluster_id: str, signer: str) -> str:
     }
     if signer not in fitting:
         who = known[signer]["Name"] if signer in known else signer
-        fail(f"the cluster accepts no license by {who}, only by {', '.join(sorted(fitting.values()))}")
+        exit_with_error(f"the cluster accepts no license by {who}, only by {', '.join(sorted(fitting.values()))}")
     return ""

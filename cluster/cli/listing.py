@@ -8,13 +8,13 @@ from importlib.util import find_spec
 from pathlib import Path
 
 
-def docstring_of(module: str, function: str) -> str | None:
-    """The docstring of a function at the top level of a module. None if its source does not show one."""
-    return _docstrings(module).get(function)
+def read_function_docstring(module: str, function: str) -> str | None:
+    """Read the docstring of a module's top-level function from its source. Return None if the source shows none."""
+    return _parse_function_docstrings(module).get(function)
 
 
 @cache
-def _docstrings(module: str) -> dict[str, str | None]:
+def _parse_function_docstrings(module: str) -> dict[str, str | None]:
     spec = find_spec(module)
     if spec is None or not spec.origin or not spec.origin.endswith(".py"):
         return {}

@@ -1,6 +1,7 @@
-"""The server side of `swoosh up`: implements ``cluster.agents.local.server.Server`` with the code of `swoosh init`.
+"""Implements the server side of `swoosh up`, ``cluster.agents.local.server.ServerOperations``, with the code of
+`swoosh init`.
 
-As a program, it runs the nodes for commands after `swoosh stop`; see ``cluster.cli.own_nodes``.
+As a program, it runs the nodes for commands after `swoosh stop`. See ``cluster.cli.own_nodes``.
 """
 
 from __future__ import annotations
@@ -13,25 +14,27 @@ from pathlib import Path
 from cluster.agents.home import Home
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.temporary_nodes import serve_commands
-from cluster.cli.init import Plan, create, renew_license, window_settings
+from cluster.cli.init import Plan, create, parse_window_settings, renew_license
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.process import until_stopped
+from cluster.runtime.process import run_until_stop_signal
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Client
 
 PEOPLE = {"person": ("admin", "operator", "policy", "proposer:*"), "provider": ("provider:*",)}
-"""The keys of a cluster that `swoosh up` makes: the user's, and the one that signs its license."""
+"""Gives the roles of the keys that `swoosh up` creates for a cluster: the user's, and the one that signs its
+license.
+"""
 
 
 class LocalServer:
-    """See ``Server``."""
+    """Implements the protocol ``Server`` for a cluster on this machine."""
 
     def ports(self, base_port: int, nodes: int) -> list[int]:
         return [port for pair in Plan(nodes, base_port=base_port).addresses().values() for _, port in pair]
 
     def create(self, folder: Path, base_port: int, nodes: int) -> Path:
-        plan = Plan(nodes, base_port=base_port, settings=window_settings("always_open"), people=PEOPLE)
+        plan = Plan(nodes, base_port=base_port, settings=parse_window_settings("always_open"), people=PEOPLE)
         create(folder, plan, SystemClock(), SystemEntropy())
         return folder / "keys" / "person.pem"
 
@@ -43,16 +46,16 @@ class LocalServer:
         return chart.hash, chart.version
 
     async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:
-        from cluster.worker.council import Council
+        from cluster.worker.council import CouncilService
 
-        await Council(client, board, folder, SystemClock(), say).run()
+        await CouncilService(client, board, folder, SystemClock(), say).run()
 
 
 def main(top: str, folder: str, lock: str) -> None:
     """Run the temporary nodes. An error goes to standard error, from which the command reads it."""
     home = Home(Path(top), Path(folder))
     try:
-        asyncio.run(until_stopped(serve_commands(home, int(lock), LocalServer(), SystemClock())))
+        asyncio.run(run_until_stop_signal(serve_commands(home, int(lock), LocalServer(), SystemClock())))
     except (ServiceFailed, OSError, ValueError) as error:
         sys.exit(str(error))
 

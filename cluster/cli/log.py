@@ -1,4 +1,4 @@
-"""``swoosh log``: a project's history, from the cluster and from the archive."""
+"""Implements ``swoosh log``, which prints a project's history from the cluster and from the archive."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ import click
 import msgspec
 
 from cluster.agents.policy.reports import log_entries
-from cluster.cli.completion import task_ids
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import in_one_line
-from cluster.cli.formatting import short, signer_end
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER
+from cluster.cli.completion import complete_task_id
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import exit_on_storage_error
+from cluster.cli.formatting import shorten_hash, shorten_principal
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client
-from swoosh.client.client import AT_ONCE
+from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.proposal import CLUSTER
 
 if TYPE_CHECKING:
@@ -39,10 +39,14 @@ if TYPE_CHECKING:
     help="Begin at the transition with this sequence number.",
 )
 @click.option("--follow", is_flag=True, help="Keep printing new transitions until interrupted.")
-@click.option("--task", metavar="ID", shell_complete=task_ids, help="Only the steps about this task.")
-@click.option("--archive", type=FOLDER, help="The folder of the archive. Begin with the records that are there.")
-@connected
-def log(connection: Connection, project: str, start: int, follow: bool, task: str | None, archive: Path | None) -> None:
+@click.option("--task", metavar="ID", shell_complete=complete_task_id, help="Only the steps about this task.")
+@click.option(
+    "--archive", type=EXISTING_FOLDER, help="The folder of the archive. Begin with the records that are there."
+)
+@connection_options
+def log(
+    connection: CommandConnection, project: str, start: int, follow: bool, task: str | None, archive: Path | None
+) -> None:
     """Show a project's history, with one line for each accepted transition.
 
     Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
@@ -55,19 +59,19 @@ def log(connection: Connection, project: str, start: int, follow: bool, task: st
     async def show(client: Client) -> None:
         if await client.state(project, projection=["HLCLast"]) is None:
             if not follow:
-                fail(f"there is no project {project}; `swoosh projects` lists them")
-            say(f"There is no project {project} yet; waiting for it.")
+                exit_with_error(f"there is no project {project}; `swoosh projects` lists them")
+            print_message(f"There is no project {project} yet; waiting for it.")
         elif task and not follow and task not in (await Board(client, project).excerpt(task)).shown:
-            fail(f"there is no task {task}; `swoosh tasks --all` lists them")
-        printer = _LogPrinter(Board(client, project), start, task, archive, as_json=connection.as_json)
-        await printer.catch_up()
+            exit_with_error(f"there is no task {task}; `swoosh tasks --all` lists them")
+        printer = _LogPrinter(Board(client, project), start, task, archive, as_json=connection.is_json_output)
+        await printer.print_new_records()
         if follow:
-            async for _ in client.watch(project, after=AT_ONCE):
-                await printer.catch_up()
+            async for _ in client.watch(project, after=RESYNC_EVENT_ID):
+                await printer.print_new_records()
         if archive is not None and printer.has_gap:
             raise click.exceptions.Exit(1)
 
-    connection.ask(show)
+    connection.run_with_client(show)
 
 
 class _LogPrinter:
@@ -78,78 +82,90 @@ class _LogPrinter:
         self._names: dict[str, str] = {}
         self._has_warned = self.has_gap = False
 
-    async def catch_up(self) -> None:
-        """Print the records that are new. The archive is read wherever the cluster has a gap, since more records may
-        leave it meanwhile."""
+    async def print_new_records(self) -> None:
+        """Print the new records.
+
+        Read the archive wherever the cluster has a gap, since more records may be removed meanwhile.
+        """
         client, project = self._board.client, self._board.project
         async for record in client.wal(project, start=self._next, skip_removed=True):
             if self._archive is not None and record["seq"] > self._next:
-                for each in _archived(self._archive, await _writers(client), self._next, record):
-                    await self._take(each)
-            await self._take(record)
+                for each in _read_archived_records(
+                    self._archive, await _list_archiving_clusters(client), self._next, record
+                ):
+                    await self._process_record(each)
+            await self._process_record(record)
 
-    async def _take(self, record: dict[str, Any]) -> None:
+    async def _process_record(self, record: dict[str, Any]) -> None:
         if record["seq"] > self._next:
             self.has_gap = True
             hint = f"{self._archive} lacks them." if self._archive else "If they were archived, --archive shows them."
-            say(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
+            print_message(f"Records {self._next} to {record['seq'] - 1} were removed from the cluster. {hint}")
         self._next = record["seq"] + 1
-        if self._task and log_entries.lacks_task(record) and not self._has_warned:
+        if self._task and log_entries.lacks_task_id(record) and not self._has_warned:
             self._has_warned = True
-            say("Some steps from before statechart 5 do not name their task, and are left out.")
-        if self._task is None or self._task in log_entries.tasks_of(record):
-            await self._print(record)
+            print_message("Some steps from before statechart 5 do not name their task, and are left out.")
+        if self._task is None or self._task in log_entries.list_record_tasks(record):
+            await self._print_record(record)
 
-    async def _print(self, record: dict[str, Any]) -> None:
-        signer = log_entries.signer_of(record)
+    async def _print_record(self, record: dict[str, Any]) -> None:
+        signer = log_entries.get_acting_principal(record)
         if signer not in self._names:  # an agent may have been registered since; a node's own steps have no name
             self._names |= {signer: "", **await self._board.names()}
-        summary = log_entries.describe(record, self._names)
+        summary = log_entries.describe_log_record(record, self._names)
         if self._as_json:
             named = {
                 "signer_name": self._names[signer] or None,
-                "tasks": log_entries.tasks_of(record),
+                "tasks": log_entries.list_record_tasks(record),
                 "summary": summary,
             }
             print_json(record | named)
             return
         columns = (
-            f"{record['seq']:>6} {record['index']:>8} {_time(record['timestamp'])} {record['transition_name']:<36} "
-            f"{short(record['state_post_hash'])} {signer_end(record['signer'])} {record['window_id'] or '-'}"
+            f"{record['seq']:>6} {record['index']:>8} "
+            f"{_format_timestamp(record['timestamp'])} {record['transition_name']:<36} "
+            f"{shorten_hash(record['state_post_hash'])} "
+            f"{shorten_principal(record['signer'])} {record['window_id'] or '-'}"
         )
         click.echo(f"{columns} {summary}".rstrip())
 
 
-def _time(stamp_us: int) -> str:
-    """The exact time of a log entry. Its HLC is earlier, and would name the state before it."""
+def _format_timestamp(stamp_us: int) -> str:
+    """Format the exact time of a log entry. Its HLC is earlier, and would refer to the state before the entry."""
     return (datetime.fromtimestamp(0, UTC) + timedelta(microseconds=stamp_us)).isoformat(timespec="microseconds")
 
 
-async def _writers(client: Client) -> list[ArchivingCluster]:
-    """This cluster and those that it was restored from, the oldest first."""
+async def _list_archiving_clusters(client: Client) -> list[ArchivingCluster]:
+    """List this cluster and those that it was restored from, the oldest first."""
     from cluster.storage.archive import ArchivingCluster
-    from swoosh.restore import RESTORED
+    from swoosh.restore import RESTORED_RECORD_NAME
 
-    sources = [each["evidence"][0] async for each in client.wal(CLUSTER) if each["transition_name"] == RESTORED]
+    sources = [
+        each["evidence"][0] async for each in client.wal(CLUSTER) if each["transition_name"] == RESTORED_RECORD_NAME
+    ]
     earlier = [
         ArchivingCluster(cluster_id, int(index)) for cluster_id, _, index in (each.rpartition("@") for each in sources)
     ]
     return [*earlier, ArchivingCluster((await client.health())["cluster_id"])]
 
 
-def _archived(
+def _read_archived_records(
     folder: Path, writers: list[ArchivingCluster], start: int, kept: dict[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """The archived records from the number ``start`` on, up to the record ``kept`` of the cluster. Each is held back
-    until the next one has confirmed its hash."""
+    """Yield the archived records from number ``start`` up to the cluster's record ``kept``.
+
+    Hold each back until the next one has confirmed its hash.
+    """
     from cluster.storage import archive  # with it comes the store, which takes long to load
     from swoosh import wal
 
-    with in_one_line():
+    with exit_on_storage_error():
         steps = archive.read_steps(archive.DiskFolder(folder), writers, kept["project"], start)
         stored = (each.step.record for each in takewhile(lambda each: each.seq < kept["seq"], steps))
-        hashed = ((msgspec.json.decode(data), wal.record_hash(data)) for data in stored)
+        hashed = ((msgspec.json.decode(data), wal.compute_record_hash(data)) for data in stored)
         for (record, record_hash), (after, _) in pairwise(chain(hashed, [(kept, "")])):
             if after["seq"] == record["seq"] + 1 and after["prev_record_hash"] != record_hash:
-                fail(f"record {record['seq']} or {after['seq']} in {folder} is altered; see `swoosh verify --archive`")
+                exit_with_error(
+                    f"record {record['seq']} or {after['seq']} in {folder} is altered; see `swoosh verify --archive`"
+                )
             yield record

@@ -1,5 +1,6 @@
-"""``swoosh diff`` shows what changed in a project between two places in the log, ``swoosh bisect`` where two copies
-begin to differ."""
+"""Implements ``swoosh diff``, which shows a project's changes between two points in the log, and ``swoosh bisect``,
+which finds where two copies begin to differ.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +11,14 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import Connection, address, connected, token_option
-from cluster.cli.errors import run
-from cluster.cli.formatting import cell
-from cluster.cli.messages import need, say
+from cluster.cli.connection import CommandConnection, connection_options, parse_endpoint, token_option
+from cluster.cli.errors import run_async_command
+from cluster.cli.formatting import format_table_cell
+from cluster.cli.messages import exit_if_nothing_to_check, print_message
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import project_option
-from cluster.cli.queries import place, projects_of
-from cluster.cli.verify import open_store
+from cluster.cli.queries import iter_project_rows, resolve_log_position
+from cluster.cli.verify import open_store_at
 from cluster.integrity.first_difference import (
     CopyComparison,
     ProjectHead,
@@ -31,31 +32,34 @@ from cluster.storage.store import Store
 from swoosh import limits
 from swoosh.client import Client
 
-OWN = {"consistency": "local", "max_staleness": "1000000000"}
-"""Asks for what a node has by itself."""
-PLACE = "A log index, or a time such as 2026-10-19T01:23:45Z."
+LOCAL_READ_QUERY = {"consistency": "local", "max_staleness": "1000000000"}
+"""These query parameters request a node's local state, however stale it is."""
+LOG_POSITION_HELP = "A log index, or a time such as 2026-10-19T01:23:45Z."
 
 
 @click.command(epilog="Example: swoosh diff --project atlas --from 4711 --to 4800")
 @project_option
-@click.option("--from", "since", required=True, help=f"Show the changes after this point. {PLACE}")
+@click.option("--from", "since", required=True, help=f"Show the changes after this point. {LOG_POSITION_HELP}")
 @click.option("--to", help="Show the changes up to this point. Default: the newest entry.")
-@connected
-def diff(connection: Connection, project: str, since: str, to: str | None) -> None:
+@connection_options
+def diff(connection: CommandConnection, project: str, since: str, to: str | None) -> None:
     """Show what changed in a project between two points in the log, and who did it.
 
     The table has each field that differs, with the last transition that changed it. The JSON output has every step.
     """
 
     async def ask(client: Client) -> list[dict[str, Any]]:
-        upto = None if to is None else await place(client, project, to)
-        return [step async for step in _steps(client, project, await place(client, project, since), upto)]
+        upto = None if to is None else await resolve_log_position(client, project, to)
+        return [
+            step
+            async for step in _fetch_changes(client, project, await resolve_log_position(client, project, since), upto)
+        ]
 
-    steps = connection.ask(ask, attempt=connection.timeout)
-    connection.show(steps, ("FIELD", "BEFORE", "AFTER", "INDEX", "TRANSITION", "BY"), _fields(steps))
+    steps = connection.run_with_client(ask, attempt=connection.timeout)
+    connection.show(steps, ("FIELD", "BEFORE", "AFTER", "INDEX", "TRANSITION", "BY"), _iter_changed_fields(steps))
 
 
-async def _steps(client: Client, project: str, since: str, to: str | None) -> AsyncIterator[dict[str, Any]]:
+async def _fetch_changes(client: Client, project: str, since: str, to: str | None) -> AsyncIterator[dict[str, Any]]:
     following: str | None = since
     while following is not None:
         page = await client.get("/changes", **{"project": project, "from": following} | ({"to": to} if to else {}))
@@ -64,8 +68,8 @@ async def _steps(client: Client, project: str, since: str, to: str | None) -> As
         following = None if page["next"] is None else str(page["next"])
 
 
-def _fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
-    """The fields that differ in the end, with their first and last values."""
+def _iter_changed_fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
+    """Yield a row for each field whose final value differs from its first, with both values."""
     before, last = dict[str, Any](), dict[str, tuple[Any, dict[str, Any]]]()
     for step in steps:
         for change in step["changes"]:
@@ -74,7 +78,7 @@ def _fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
     for path, (after, step) in sorted(last.items()):
         if before[path] != after:
             by = step["name"] or step["signer"]
-            yield path, cell(before[path]), cell(after), step["index"], step["transition"], by
+            yield path, format_table_cell(before[path]), format_table_cell(after), step["index"], step["transition"], by
 
 
 @click.command(epilog="Example: swoosh bisect my-cluster/node-2 http://node-1.example:8080")
@@ -90,64 +94,72 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
 
     Exit 0 when there is no difference, 1 when there is one.
     """
-    found = run(_compare(one, other, token))
-    need(range(found.upto), "one of the two copies has no log entry yet")
+    found = run_async_command(_open_and_compare_copies(one, other, token))
+    exit_if_nothing_to_check(range(found.upto), "one of the two copies has no log entry yet")
     if output == "json":
         print_json(found._asdict() | {"difference": found.difference and found.difference._asdict()})
     elif found.difference is None:
         click.echo(f"no difference up to entry {found.upto}")
     else:
-        _print(found.difference, one, other)
+        _print_difference(found.difference, one, other)
     if found.not_compared:
-        say(f"Not compared, since one copy has removed all records that the other has: {', '.join(found.not_compared)}")
+        print_message(
+            f"Not compared, since one copy has removed all records that the other has: {', '.join(found.not_compared)}"
+        )
     if found.difference is not None:
         raise click.exceptions.Exit(1)
 
 
-async def _compare(one: str, other: str, token: str | None) -> CopyComparison:
+async def _open_and_compare_copies(one: str, other: str, token: str | None) -> CopyComparison:
     async with AsyncExitStack() as stack:
-        return await compare_copies(await _side(stack, one, token), await _side(stack, other, token))
+        return await compare_copies(
+            await _open_state_copy(stack, one, token), await _open_state_copy(stack, other, token)
+        )
 
 
-async def _side(stack: AsyncExitStack, place: str, token: str | None) -> StateCopy:
+async def _open_state_copy(stack: AsyncExitStack, place: str, token: str | None) -> StateCopy:
     exists = Path(place).exists()
     if "://" in place or (":" in place and not exists):
-        return _NodeSide(await stack.enter_async_context(Client(address(place), token=token)))
+        return _RunningNodeCopy(await stack.enter_async_context(Client(parse_endpoint(place), token=token)))
     if not exists:
         raise click.BadParameter(f"{place} is no URL, and there is no such file or directory")
-    return StoredCopy(Store(open_store(stack, Path(place))))
+    return StoredCopy(Store(open_store_at(stack, Path(place))))
 
 
-class _NodeSide:
-    """A running node. Its own state counts, even if it is alone with it."""
+class _RunningNodeCopy:
+    """Reads a running node's own copy of the state, even if no other node agrees with it."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
 
     async def read_heads(self) -> tuple[int, dict[str, ProjectHead]]:
-        index: int = (await self._client.get("/projects", limit="1", **OWN))["index"]
-        rows = [row async for row in projects_of(self._client, **OWN)]
+        index: int = (await self._client.get("/projects", limit="1", **LOCAL_READ_QUERY))["index"]
+        rows = [row async for row in iter_project_rows(self._client, **LOCAL_READ_QUERY)]
         return index, {
             row["project"]: ProjectHead(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows
         }
 
     async def first_seq(self, project: str) -> int:
-        empty = await self._client.get("/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **OWN)
+        empty = await self._client.get(
+            "/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **LOCAL_READ_QUERY
+        )
         return int(empty.get("first_seq", 1))  # earlier releases remove nothing
 
     async def record(self, project: str, seq: int) -> RecordFields | None:
         query = {"project": project, "from": str(seq), "limit": "1"}
-        records: list[RecordFields] = (await self._client.get("/wal", **query, **OWN))["records"]
+        records: list[RecordFields] = (await self._client.get("/wal", **query, **LOCAL_READ_QUERY))["records"]
         return records[0] if records else None
 
 
-def _print(found: RecordDifference, one: str, other: str) -> None:
+def _print_difference(found: RecordDifference, one: str, other: str) -> None:
     click.echo(f"first difference: entry {found.entry}, project {found.project}, record {found.seq}")
     if found.may_be_earlier:
         click.echo("it may have begun earlier: the records before this one were removed")
     left, right = ({} if record is None else record for record in found.records)
     rows = [(name, left.get(name), right.get(name)) for name in sorted({*left, *right})]
     if rows:
-        print_table(("FIELD", one, other), [(name, cell(a), cell(b)) for name, a, b in rows if a != b])
+        print_table(
+            ("FIELD", one, other), [(name, format_table_cell(a), format_table_cell(b)) for name, a, b in rows if a != b]
+        )
     else:
         click.echo("all records are equal, and the stored states differ: see `swoosh verify`")

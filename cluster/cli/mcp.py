@@ -1,4 +1,4 @@
-"""``swoosh mcp``: lets a coding agent take part through the Model Context Protocol."""
+"""Implements ``swoosh mcp``, which lets a coding agent take part through the Model Context Protocol."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING
 import click
 
 from cluster.cli.agent import label_option
-from cluster.cli.errors import run
+from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.process import until_stopped
+from cluster.runtime.process import run_until_stop_signal
 from swoosh.regions.board.fields import check_ids
 
 if TYPE_CHECKING:
-    from cluster.agents.mcp.install import Change
+    from cluster.agents.mcp.install import InstallFileChange
 
-HERE = ("127.0.0.1", "localhost")
+LOOPBACK_HOSTS = ("127.0.0.1", "localhost")
 
 
 @click.group(invoke_without_command=True, epilog="Example: swoosh mcp install")
@@ -53,14 +53,20 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
         raise click.UsageError("--allow-other-users needs --listen, such as --listen 127.0.0.1:8200")
     try:
         check_ids("--name", name)
-        run(until_stopped(_over_http(listen, labels, other_users=other_users) if listen else _over_stdio(name, labels)))
+        run_async_command(
+            run_until_stop_signal(
+                _run_http_server(listen, labels, other_users=other_users) if listen else _run_stdio_server(name, labels)
+            )
+        )
     except ModuleNotFoundError as error:
-        fail(f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv")
+        exit_with_error(
+            f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv"
+        )
     except (OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-async def _use_forge() -> None:
+async def _use_repository_forge() -> None:
     from cluster.agents.git.command import GitError
     from cluster.agents.home import find_home
 
@@ -68,28 +74,30 @@ async def _use_forge() -> None:
         await use_known_forge(await find_home(Path.cwd()))
 
 
-async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:
-    from cluster.agents.mcp.server import over_stdio
+async def _run_stdio_server(name: str, labels: tuple[str, ...]) -> None:
+    from cluster.agents.mcp.server import serve_over_stdio
 
     if sys.stdin.isatty():
-        say(
+        print_message(
             "this command is meant to be started by a coding agent, and waits for it on standard input; "
             "`swoosh mcp install` configures yours"
         )
-    await _use_forge()
-    await over_stdio(Path.cwd(), name, SystemClock(), labels)
+    await _use_repository_forge()
+    await serve_over_stdio(Path.cwd(), name, SystemClock(), labels)
 
 
-async def _over_http(listen: str, labels: tuple[str, ...], *, other_users: bool) -> None:
-    from cluster.agents.mcp.http import over_http
+async def _run_http_server(listen: str, labels: tuple[str, ...], *, other_users: bool) -> None:
+    from cluster.agents.mcp.http import serve_over_http
 
     host, _, port = listen.rpartition(":")
-    if host not in HERE or not port.isdecimal():
+    if host not in LOOPBACK_HOSTS or not port.isdecimal():
         raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because this server asks callers for no token")
-    await _use_forge()
+    await _use_repository_forge()
     with socket.create_server((host, int(port))) as listener:
-        say(f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own")
-        await over_http(Path.cwd(), listener, SystemClock(), labels, other_users=other_users)
+        print_message(
+            f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own"
+        )
+        await serve_over_http(Path.cwd(), listener, SystemClock(), labels, other_users=other_users)
 
 
 @mcp.command(epilog="Example: swoosh mcp install claude codex")
@@ -103,33 +111,35 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
     """
     from cluster.agents.git.command import GitError
     from cluster.agents.home import find_home
-    from cluster.agents.mcp.install import AGENTS, changes
+    from cluster.agents.mcp.install import MCP_CLIENTS_BY_NAME, plan_file_changes
 
-    if unknown := [name for name in agents if name not in AGENTS]:
-        raise click.BadParameter(f"{unknown[0]}: expected {', '.join(AGENTS)}")
-    names = agents or [name for name, agent in AGENTS.items() if any(map(shutil.which, agent.programs))]
+    if unknown := [name for name in agents if name not in MCP_CLIENTS_BY_NAME]:
+        raise click.BadParameter(f"{unknown[0]}: expected {', '.join(MCP_CLIENTS_BY_NAME)}")
+    names = agents or [name for name, agent in MCP_CLIENTS_BY_NAME.items() if any(map(shutil.which, agent.programs))]
     if not names:
-        fail(f"no supported coding agent is installed on this machine; name one: {', '.join(AGENTS)}")
+        exit_with_error(
+            f"no supported coding agent is installed on this machine; name one: {', '.join(MCP_CLIENTS_BY_NAME)}"
+        )
     program = "swoosh" if shutil.which("swoosh") else str(Path(sys.argv[0]).absolute())
     try:
-        top = run(find_home(Path.cwd())).top
-        found = {change.path: change for name in names for change in changes(top, name, program)}
+        top = run_async_command(find_home(Path.cwd())).top
+        found = {change.path: change for name in names for change in plan_file_changes(top, name, program)}
         for change in found.values():
-            _offer(change, yes=yes)
+            _offer_file_change(change, yes=yes)
     except (GitError, OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     if not found:
-        say(f"nothing is missing for {', '.join(names)}")
+        print_message(f"nothing is missing for {', '.join(names)}")
 
 
-def _offer(change: Change, *, yes: bool) -> None:
-    """Show what is added to a file, and write it if the user agrees."""
-    from cluster.cli.keys import replace
+def _offer_file_change(change: InstallFileChange, *, yes: bool) -> None:
+    """Show the text to add to a file, and write it if the user agrees."""
+    from cluster.cli.keys import replace_file_keeping_owner
 
     by_hand = "" if change.text is not None else " This file can only be changed by hand."
     click.echo(f"Add to {change.path}:{by_hand}\n\n{indent(change.added, '    ')}")
     if change.text is not None and (yes or (sys.stdin.isatty() and click.confirm("Write it?"))):
         path = change.path.resolve()  # a link stays one
         path.parent.mkdir(exist_ok=True)
-        replace(path, change.text.encode(), mode=0o644)
-        say(f"written: {change.path}")
+        replace_file_keeping_owner(path, change.text.encode(), mode=0o644)
+        print_message(f"written: {change.path}")

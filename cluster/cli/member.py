@@ -1,17 +1,17 @@
-"""``swoosh member``: the nodes of a cluster."""
+"""Implements ``swoosh member``, which lists and changes the nodes of a cluster."""
 
 from __future__ import annotations
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
 from cluster.cli.inspect import survey_cluster
 from cluster.cli.member_change import change
-from cluster.cli.messages import fail, say
-from cluster.cli.options import not_offered, yes_option
-from cluster.cli.propose import Step, signs
-from cluster.cli.queries import state_of
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import add_unsupported_command, yes_option
+from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.queries import fetch_state_or_exit
 from swoosh.proposal import CLUSTER
 
 
@@ -22,7 +22,7 @@ def member() -> None:
 
 member.add_command(change)
 for _action in ("add", "remove"):
-    not_offered(
+    add_unsupported_command(
         member,
         _action,
         "Not offered; use `swoosh member change`.",
@@ -32,15 +32,17 @@ for _action in ("add", "remove"):
 
 
 @member.command(name="list", epilog="Example: swoosh member list")
-@connected
-def list_members(connection: Connection) -> None:
+@connection_options
+def list_members(connection: CommandConnection) -> None:
     """List the members, and new stores that await approval.
 
     A store is a node's data on disk. For a member whose store was replaced, it shows the accepted store and the number
     of replacements.
     """
-    nodes = connection.ask(lambda client: state_of(client, CLUSTER, "Members")).projection["Members"]["Nodes"]
-    waiting = run(_waiting(connection))
+    nodes = connection.run_with_client(lambda client: fetch_state_or_exit(client, CLUSTER, "Members")).projection[
+        "Members"
+    ]["Nodes"]
+    waiting = run_async_command(_find_waiting_stores(connection))
     document = {name: {**each, "Waiting": sorted(waiting.get(name, ()))} for name, each in nodes.items()}
     rows = [
         (name, each["Incarnation"] or None, each["Rejoined"], ", ".join(sorted(waiting.get(name, ()))) or None)
@@ -49,36 +51,36 @@ def list_members(connection: Connection) -> None:
     connection.show(document, ("NODE", "INCARNATION", "REPLACED", "WAITING"), rows)
 
 
-@signs(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
+@signing_command(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
 @click.argument("node")
 @yes_option
-def replace(connection: Connection, node: str, yes: bool) -> Step:
+def replace(connection: CommandConnection, node: str, yes: bool) -> StepToSign:
     """Accept NODE back into the cluster with a new store.
 
     Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
     vote again.
     """
-    found = run(_waiting(connection)).get(node, set())
+    found = run_async_command(_find_waiting_stores(connection)).get(node, set())
     if not found:
-        fail(
+        exit_with_error(
             f"no node that answered sees a new store of {node} waiting for approval. Start it with "
             "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores. If it runs, try again in a "
             "moment: it restarts once it has installed a snapshot."
         )
     if len(found) > 1:
-        fail(
+        exit_with_error(
             f"{len(found)} new stores of {node} are waiting: {', '.join(sorted(found))}. Stop all but one, and "
             "ask again."
         )
     (incarnation,) = found
     if not yes:
-        say(f"The old store of {node} must never run again, on any machine.")
+        print_message(f"The old store of {node} must never run again, on any machine.")
         click.confirm(f"Accept store {incarnation} in its place?", abort=True, err=True)
-    return Step("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
+    return StepToSign("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
 
 
-async def _waiting(connection: Connection) -> dict[str, set[str]]:
-    """{node: incarnations of its stores that wait for approval}, according to the nodes that answer."""
+async def _find_waiting_stores(connection: CommandConnection) -> dict[str, set[str]]:
+    """Map each node to the incarnations of its stores that await approval, according to the nodes that respond."""
     found: dict[str, set[str]] = {}
     for answered in (await survey_cluster(connection)).reports.values():
         for peer in answered["consensus"]["peers"]:

@@ -1,7 +1,7 @@
-"""``swoosh member change``: guides an operator through a change of members (docs/members.md).
+"""Implements ``swoosh member change``, which guides an operator through a change of members (docs/members.md).
 
-The command remembers nothing. It reads how far the change is from the cluster, and which nodes it has made from the
-cluster's directory, so it can be run again after any interruption.
+The command keeps no state of its own. It reads the progress from the cluster, and the nodes that it has created from
+the cluster's directory. So it can be run again after any interruption.
 """
 
 from __future__ import annotations
@@ -19,37 +19,37 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.cluster_directory import ClusterDirectory, peer_address
-from cluster.cli.connection import Connection, connected, is_given
-from cluster.cli.errors import UNKNOWN_EXIT, in_one_line
-from cluster.cli.init import PORT_MAX
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER, yes_option
+from cluster.cli.cluster_directory import ClusterDirectory, derive_peer_address
+from cluster.cli.connection import CommandConnection, connection_options, is_option_given
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
+from cluster.cli.init import MAX_PORT
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER, yes_option
 from cluster.cli.project_options import key_option
-from cluster.cli.queries import chart_in_force, state_of
+from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.config import Address, Misconfigured, format_address
-from cluster.network.ports import is_taken
+from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import SystemClock
-from cluster.security.key_tokens import token_for
+from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
 from swoosh.limits import CLUSTER_SIZES
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.regions.members import BEGUN, CANCELLED, NAME_PATTERN, SEALED
-from swoosh.state import MemberChange, Members
+from swoosh.regions.members import BEGUN, CANCELLED, NODE_NAME_PATTERN, SEALED
+from swoosh.state import MemberChange, MembersRegion
 
 LOOK_SECONDS, REPORT_SECONDS = 0.25, 5.0
-AGAIN = "run the same command again"
+RERUN_ADVICE = "run the same command again"
 
-Wanted = Mapping[str, Address | None]
-"""The next members, each with the address that was typed for it, if any."""
+RequestedMembers = Mapping[str, Address | None]
+"""Maps each of the next members to the address that the user gave for it, if any."""
 
 
 @click.command(
     epilog="Example: swoosh member change my-cluster node-1 node-2=node-2.example:8080 node-3=node-3.example:8080"
 )
-@click.argument("directory", type=FOLDER)
+@click.argument("directory", type=EXISTING_FOLDER)
 @click.argument("members", nargs=-1, metavar="NAME[=HOST:PORT]...")
 @click.option("--cancel", is_flag=True, help="Give up the change in progress, unless it is sealed.")
 @click.option(
@@ -61,9 +61,9 @@ Wanted = Mapping[str, Address | None]
 )
 @key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
 @yes_option
-@connected
+@connection_options
 def change(
-    connection: Connection,
+    connection: CommandConnection,
     directory: Path,
     members: tuple[str, ...],
     cancel: bool,
@@ -82,209 +82,223 @@ def change(
     """
     if cancel == bool(members):
         raise click.UsageError("name the next members, or give --cancel")
-    wanted = {} if cancel else _parsed(members)
+    wanted = {} if cancel else _parse_member_arguments(members)
     try:
-        with in_one_line():
+        with exit_on_storage_error():
             files = ClusterDirectory(directory)
-            urls = [*files.urls.values(), *files.made_urls(wanted)]
-            endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_given("endpoints") else ()), *urls]))
-            admin = key if key and is_given("key") else _admin_key(directory)
-            token = connection.token or token_for(admin, files.cluster_id)
+            urls = [*files.urls.values(), *files.iter_new_node_urls(wanted)]
+            endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_option_given("endpoints") else ()), *urls]))
+            admin = key if key and is_option_given("key") else _load_admin_key(directory)
+            token = connection.token or create_read_token(admin, files.cluster_id)
             connection = replace(connection, endpoints=endpoints, token=token, own_nodes=None)
-            guide = Guide(files, wanted, wait)
-            before = connection.ask(guide.first_look)
-            added = [files.url_of(http) for http in wanted.values() if http]
+            guide = MemberChangeGuide(files, wanted, wait)
+            before = connection.run_with_client(guide.check_and_fetch_members)
+            added = [files.build_node_url(http) for http in wanted.values() if http]
             connection = replace(connection, endpoints=tuple(dict.fromkeys([*endpoints, *added])))
             removing = sorted(before.nodes.keys() - wanted.keys())
             if removing and not (cancel or yes or before.change) and sys.stdin.isatty():
                 click.confirm(f"Remove {', '.join(removing)} from the cluster for good?", abort=True, err=True)
-            after = connection.ask(guide.cancel if cancel else guide.carry_out, admin)
+            after = connection.run_with_client(guide.cancel if cancel else guide.complete_change, admin)
     except (Misconfigured, SecretError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     rows = [(name, files.urls.get(name)) for name in sorted(after.nodes)]
     connection.show({"config_epoch": after.config_epoch, "members": dict(rows)}, ("NODE", "HTTP"), rows)
 
 
-def _admin_key(directory: Path) -> Key:
+def _load_admin_key(directory: Path) -> Key:
     path = directory / "keys" / "admin.pem"
     if not path.exists():
         raise click.UsageError(f"there is no {path}; name an admin's key with --key")
     return Key.load(path)
 
 
-def _parsed(members: tuple[str, ...]) -> Wanted:
+def _parse_member_arguments(members: tuple[str, ...]) -> RequestedMembers:
     wanted: dict[str, Address | None] = {}
     for text in members:
         name, has_address, address = text.partition("=")
-        if not re.match(NAME_PATTERN, name):
+        if not re.match(NODE_NAME_PATTERN, name):
             raise click.BadParameter(f"{text!r}: expected NAME or NAME=HOST:PORT, with a name of a-z, 0-9 and hyphens")
         if name in wanted:
             raise click.BadParameter(f"{name} is named twice")
         http = wanted[name] = config.parse_address(address) if config.is_address(address) else None
-        if has_address and not (http and http[1] > 0 and peer_address(http)[1] <= PORT_MAX):
+        if has_address and not (http and http[1] > 0 and derive_peer_address(http)[1] <= MAX_PORT):
             raise click.BadParameter(f"{text!r}: expected NAME=HOST:PORT, where PORT and PORT + 100 are valid ports")
     if len(wanted) not in CLUSTER_SIZES:
         raise click.BadParameter(f"a cluster has 1, 3 or 5 members, not {len(wanted)}; name also those that stay")
     return wanted
 
 
-async def _members(client: Client) -> Members:
-    return msgspec.convert((await state_of(client, CLUSTER, "Members")).projection["Members"], Members)
+async def _fetch_members(client: Client) -> MembersRegion:
+    return msgspec.convert((await fetch_state_or_exit(client, CLUSTER, "Members")).projection["Members"], MembersRegion)
 
 
-async def _propose(client: Client, transition: str, inputs: dict[str, Any], *, dry_run: bool = False) -> None:
+async def _propose_or_exit(client: Client, transition: str, inputs: dict[str, Any], *, dry_run: bool = False) -> None:
     outcome = await client.propose(transition, project=CLUSTER, inputs=inputs, dry_run=dry_run)
     if isinstance(outcome, Refused):
-        fail(f"{'; '.join(outcome.reasons)}. The members stay as they are.")
+        exit_with_error(f"{'; '.join(outcome.reasons)}. The members stay as they are.")
     if not isinstance(outcome, Accepted):
-        fail(f"the cluster did not answer in time; {AGAIN}", UNKNOWN_EXIT)
+        exit_with_error(f"the cluster did not answer in time; {RERUN_ADVICE}", UNKNOWN_OUTCOME_EXIT_CODE)
 
 
 @dataclass(frozen=True, slots=True)
-class Guide:
-    """One run of the command. ``wait`` is in seconds."""
+class MemberChangeGuide:
+    """Carries out one run of ``swoosh member change``. ``wait`` is in seconds."""
 
     files: ClusterDirectory
-    wanted: Wanted
+    wanted: RequestedMembers
     wait: float
 
-    async def first_look(self, client: Client) -> Members:
-        """The members now, if this is the right cluster and it can change them."""
+    async def check_and_fetch_members(self, client: Client) -> MembersRegion:
+        """Return the current members, after checking that this is the right cluster and that it can change them."""
         health = await client.health()
         if health["cluster_id"] != self.files.cluster_id:
-            fail(f"{self.files.path} belongs to {self.files.cluster_id}, but {health['cluster_id']} has answered")
+            exit_with_error(
+                f"{self.files.path} belongs to {self.files.cluster_id}, but {health['cluster_id']} has answered"
+            )
         try:
-            members = await _members(client)
+            members = await _fetch_members(client)
         except Unavailable:
             if (progress := health.get("member_change")) and progress["stage"] == "sealed":
-                fail(_sealed_advice(progress["members"]), UNKNOWN_EXIT)
+                exit_with_error(_format_sealed_advice(progress["members"]), UNKNOWN_OUTCOME_EXIT_CODE)
             raise
-        if not members.change and BEGUN not in (chart := await chart_in_force(client)).cluster.transitions:
-            fail(
+        if not members.change and BEGUN not in (chart := await fetch_active_chart(client)).cluster.transitions:
+            exit_with_error(
                 f"the cluster runs statechart {chart.version} of an older release, which cannot change members. "
                 "Upgrade every node, run `swoosh upgrade activate`, and try again (docs/operations.md#upgrade)"
             )
         return members
 
-    async def cancel(self, client: Client) -> Members:
-        """Give up the change in progress."""
-        members = await _members(client)
+    async def cancel(self, client: Client) -> MembersRegion:
+        """Cancel the change in progress."""
+        members = await _fetch_members(client)
         if not members.change:
-            say("No change of members is in progress.")
+            print_message("No change of members is in progress.")
             return members
         if members.change.sealed_at:
-            fail(_sealed_advice(members.change.members))
-        await _propose(client, CANCELLED, {"begun_at": members.change.begun_at})
-        say("The change is cancelled.")
+            exit_with_error(_format_sealed_advice(members.change.members))
+        await _propose_or_exit(client, CANCELLED, {"begun_at": members.change.begun_at})
+        print_message("The change is cancelled.")
         if members.change.adding:
-            say(f"Stop and delete {', '.join(members.change.adding)}. These names cannot be used again.")
-            self._name_secrets(members)
+            print_message(f"Stop and delete {', '.join(members.change.adding)}. These names cannot be used again.")
+            self._print_secrets_to_rotate(members)
         return members
 
-    async def carry_out(self, client: Client) -> Members:
-        """Do whatever is left of the change."""
-        members = await _members(client)
+    async def complete_change(self, client: Client) -> MembersRegion:
+        """Carry out the remaining steps of the change."""
+        members = await _fetch_members(client)
         self._check_request(members)
         if not members.change and members.nodes.keys() != self.wanted.keys():
-            await self._begin(client, members)
-            members = await _members(client)
+            await self._begin_change(client, members)
+            members = await _fetch_members(client)
         if members.change:
-            self._explain_start(members.change)
-            members = await self._follow(client, members.change)
+            self._print_start_instructions(members.change)
+            members = await self._follow_change(client, members.change)
         if members.nodes.keys() != self.wanted.keys():
-            fail(f"somebody has cancelled the change; the members are {', '.join(sorted(members.nodes))}")
-        self._conclude(members)
+            exit_with_error(f"somebody has cancelled the change; the members are {', '.join(sorted(members.nodes))}")
+        self._conclude_change(members)
         return members
 
-    def _check_request(self, members: Members) -> None:
+    def _check_request(self, members: MembersRegion) -> None:
         pending = members.change
         if pending and set(pending.members) != self.wanted.keys():
-            finish = f"{self._command} {' '.join(pending.members)}"
-            fail(f"another change is in progress. Finish it with `{finish}`, or give it up with `{self._undo}`")
-        known = self._addresses(members)
+            finish = f"{self._base_command} {' '.join(pending.members)}"
+            exit_with_error(
+                f"another change is in progress. Finish it with `{finish}`, or give it up with `{self._cancel_command}`"
+            )
+        known = self._get_member_addresses(members)
         known |= {name: (each.host, each.port) for name, each in (pending.adding if pending else {}).items()}
         for name, http in self.wanted.items():
             if name in (members.retired or {}):
-                fail(f"the name {name} was used before, and cannot be used again; choose a new one")
+                exit_with_error(f"the name {name} was used before, and cannot be used again; choose a new one")
             if http is None and name not in known and name not in members.nodes:
-                fail(f"{name} is not a member; to add it, write {name}=HOST:PORT")
-            if http is not None and known.get(name, peer_address(http)) != peer_address(http):
-                fail(f"{name} has another address already. Leave the address out, or give the new node a new name")
+                exit_with_error(f"{name} is not a member; to add it, write {name}=HOST:PORT")
+            if http is not None and known.get(name, derive_peer_address(http)) != derive_peer_address(http):
+                exit_with_error(
+                    f"{name} has another address already. Leave the address out, or give the new node a new name"
+                )
 
-    async def _begin(self, client: Client, members: Members) -> None:
+    async def _begin_change(self, client: Client, members: MembersRegion) -> None:
         files = self.files
         new = {name: http for name, http in self.wanted.items() if http and name not in members.nodes}
         self._check_addresses(new, members)
-        addresses = self._addresses(members) | {name: peer_address(http) for name, http in new.items()}
-        keys = {name: Key.generate() for name in new if not files.has(name)}
+        addresses = self._get_member_addresses(members) | {
+            name: derive_peer_address(http) for name, http in new.items()
+        }
+        keys = {name: Key.generate() for name in new if not files.has_node(name)}
         adding = {
             name: {
                 "host": addresses[name][0],
                 "port": addresses[name][1],
-                "principal": keys[name].principal if name in keys else files.principal_of(name, http),
+                "principal": keys[name].principal if name in keys else files.read_node_principal(name, http),
             }
             for name, http in new.items()
         }
-        inputs, like = {"members": sorted(self.wanted), "adding": adding}, self._example(members)
-        await _propose(client, BEGUN, inputs, dry_run=True)
+        inputs, like = {"members": sorted(self.wanted), "adding": adding}, self._choose_template_member(members)
+        await _propose_or_exit(client, BEGUN, inputs, dry_run=True)
         for name, http in new.items():
             if name in keys:
                 files.make_node(name, http, keys[name], like=like, members=addresses)
-                say(f"Made {files.path / name}, with the settings and shared secrets of {like}.")
+                print_message(f"Made {files.path / name}, with the settings and shared secrets of {like}.")
             else:
-                files.list_members(name, addresses)
-        if new and (missing := files.secrets_elsewhere(like)):
-            say(f"These secrets are not in {files.path / like}; seal them for each new node: {', '.join(missing)}")
-        await _propose(client, BEGUN, inputs)
+                files.write_members_section(name, addresses)
+        if new and (missing := files.list_external_secrets(like)):
+            print_message(
+                f"These secrets are not in {files.path / like}; seal them for each new node: {', '.join(missing)}"
+            )
+        await _propose_or_exit(client, BEGUN, inputs)
 
-    def _check_addresses(self, new: Mapping[str, Address], members: Members) -> None:
-        present = self._addresses(members)
+    def _check_addresses(self, new: Mapping[str, Address], members: MembersRegion) -> None:
+        present = self._get_member_addresses(members)
         if any(port == 0 for _, port in present.values()):
-            fail("this node has no fixed port for other nodes; see docs/members.md#grow-a-single-node")
+            exit_with_error("this node has no fixed port for other nodes; see docs/members.md#grow-a-single-node")
         users = {format_address(address): name for name, address in present.items()}
         users |= {url.partition("//")[2]: name for name, url in self.files.urls.items() if name in members.nodes}
         for name, http in new.items():
-            for address in (http, peer_address(http)):
+            for address in (http, derive_peer_address(http)):
                 user = users.setdefault(format_address(address), name)
-                if user == name and not self.files.has(name) and is_taken(address):
+                if user == name and not self.files.has_node(name) and is_port_in_use(address):
                     user = "another program"
                 if user != name:
-                    fail(f"{name} needs {format_address(address)}, which {user} uses; choose another address")
+                    exit_with_error(
+                        f"{name} needs {format_address(address)}, which {user} uses; choose another address"
+                    )
 
-    def _explain_start(self, pending: MemberChange) -> None:
+    def _print_start_instructions(self, pending: MemberChange) -> None:
         if pending.adding and not pending.sealed_at:
-            say("Add the new nodes to your load balancer, and then start each on its machine:")
+            print_message("Add the new nodes to your load balancer, and then start each on its machine:")
             for name in sorted(pending.adding):
-                say(f"  swoosh serve --config {quote(str(self.files.config_of(name)))}")
+                print_message(f"  swoosh serve --config {quote(str(self.files.get_config_path(name)))}")
 
-    async def _follow(self, client: Client, pending: MemberChange) -> Members:
-        """Seal the change as soon as the next members are ready. Returns when it has ended."""
+    async def _follow_change(self, client: Client, pending: MemberChange) -> MembersRegion:
+        """Seal the change as soon as the next members are ready. Return the members once the change has ended."""
         clock, reported = SystemClock(), [""]
         deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + REPORT_SECONDS
         try:
             while True:
                 try:
-                    members = await _members(client)
+                    members = await _fetch_members(client)
                     if not members.change or members.change.begun_at != pending.begun_at:
                         return members
                     pending = members.change
-                    pending, obstacles = (pending, []) if pending.sealed_at else await self._seal(client, pending)
+                    pending, obstacles = (
+                        (pending, []) if pending.sealed_at else await self._try_seal_change(client, pending)
+                    )
                 except Unavailable as error:
                     obstacles = [str(error)]
                 now = clock.monotonic()
                 if obstacles != reported and now >= min(report_at, deadline):
                     reported, report_at = obstacles, now + REPORT_SECONDS
                     for each in obstacles:
-                        say(f"Waiting: {each}")
+                        print_message(f"Waiting: {each}")
                 if (obstacles and now >= deadline) or now >= deadline + REPORT_SECONDS:
-                    fail(self._advice(pending), UNKNOWN_EXIT)
+                    exit_with_error(self._format_resume_advice(pending), UNKNOWN_OUTCOME_EXIT_CODE)
                 await clock.sleep(LOOK_SECONDS)
         except asyncio.CancelledError:
-            say(f"Interrupted: {self._advice(pending)}")
+            print_message(f"Interrupted: {self._format_resume_advice(pending)}")
             raise
 
-    async def _seal(self, client: Client, pending: MemberChange) -> tuple[MemberChange, list[str]]:
-        """Try to seal the change. Returns it as it is then, and what stands in the way."""
+    async def _try_seal_change(self, client: Client, pending: MemberChange) -> tuple[MemberChange, list[str]]:
+        """Try to seal the change. Return its new state, and the obstacles that remain."""
         progress = (await client.health()).get("member_change")
         if progress is None:
             return pending, ["the node that answered does not know of the change"]
@@ -293,56 +307,60 @@ class Guide:
         inputs = {"begun_at": pending.begun_at, "ready": progress["ready"]}
         outcome = await client.propose(SEALED, project=CLUSTER, inputs=inputs)
         if isinstance(outcome, Accepted):
-            say(f"All next members are ready. The change is sealed at log index {outcome.index}.")
+            print_message(f"All next members are ready. The change is sealed at log index {outcome.index}.")
             return msgspec.structs.replace(pending, sealed_at=outcome.index), []
         if not isinstance(outcome, Refused):
             return pending, ["it is not known yet whether the seal was committed"]
         if outcome.code in (Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED):
-            fail(f"{'; '.join(outcome.reasons)}. Name an admin's key with --key")
+            exit_with_error(f"{'; '.join(outcome.reasons)}. Name an admin's key with --key")
         return pending, list(outcome.reasons)
 
-    def _conclude(self, members: Members) -> None:
-        say(f"The members are {', '.join(sorted(members.nodes))}.")
+    def _conclude_change(self, members: MembersRegion) -> None:
+        print_message(f"The members are {', '.join(sorted(members.nodes))}.")
         if not members.seals:
             return
         if removed := [name for name, index in (members.retired or {}).items() if index == members.seals[-1]]:
-            say(f"Removed, with their keys revoked: {', '.join(sorted(removed))}.")
-            say("Take them out of your load balancer, stop them, and delete their directories.")
-            self._name_secrets(members)
-        self.files.record(members)
-        say(
+            print_message(f"Removed, with their keys revoked: {', '.join(sorted(removed))}.")
+            print_message("Take them out of your load balancer, stop them, and delete their directories.")
+            self._print_secrets_to_rotate(members)
+        self.files.record_members(members)
+        print_message(
             f"[members] is up to date in each swoosh.toml in {self.files.path}. Copy that table to nodes on other "
             "machines, which need it if they ever lose their store. No restart is needed."
         )
 
-    def _name_secrets(self, members: Members) -> None:
-        if secrets := self.files.shared_secrets(self._example(members)):
-            say(f"They knew these shared secrets, which you should change: {', '.join(secrets)}.")
+    def _print_secrets_to_rotate(self, members: MembersRegion) -> None:
+        if secrets := self.files.list_shared_secrets(self._choose_template_member(members)):
+            print_message(f"They knew these shared secrets, which you should change: {', '.join(secrets)}.")
         else:
-            say(f"The configuration in {self.files.path} names no shared secret that would have to be changed.")
+            print_message(
+                f"The configuration in {self.files.path} names no shared secret that would have to be changed."
+            )
 
-    def _advice(self, pending: MemberChange) -> str:
+    def _format_resume_advice(self, pending: MemberChange) -> str:
         if pending.sealed_at:
-            return _sealed_advice(pending.members)
-        return f"the change is not complete. To go on, {AGAIN}. To go back, run `{self._undo}`"
+            return _format_sealed_advice(pending.members)
+        return f"the change is not complete. To go on, {RERUN_ADVICE}. To go back, run `{self._cancel_command}`"
 
-    def _example(self, members: Members) -> str:
-        """The member whose configuration counts: one that stays, if there is one."""
-        return self.files.first_of(sorted(members.nodes, key=lambda name: (name not in self.wanted, name)))
+    def _choose_template_member(self, members: MembersRegion) -> str:
+        """Choose the member whose configuration serves as the template, preferring one that stays."""
+        return self.files.find_first_local_member(
+            sorted(members.nodes, key=lambda name: (name not in self.wanted, name))
+        )
 
-    def _addresses(self, members: Members) -> dict[str, Address]:
-        return self.files.addresses(self._example(members), members)
+    def _get_member_addresses(self, members: MembersRegion) -> dict[str, Address]:
+        return self.files.get_peer_addresses(self._choose_template_member(members), members)
 
     @property
-    def _command(self) -> str:
+    def _base_command(self) -> str:
         return f"swoosh member change {quote(str(self.files.path))}"
 
     @property
-    def _undo(self) -> str:
-        return f"{self._command} --cancel"
+    def _cancel_command(self) -> str:
+        return f"{self._base_command} --cancel"
 
 
-def _sealed_advice(members: tuple[str, ...]) -> str:
+def _format_sealed_advice(members: tuple[str, ...]) -> str:
     return (
         f"the change is sealed, so it can only be finished. Keep the old nodes running, start {', '.join(members)}, "
         "and run `swoosh member change` with these names again"

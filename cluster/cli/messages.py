@@ -19,42 +19,44 @@ if TYPE_CHECKING:
     from rich.text import Text
 
 
-def _console() -> Console:
+def _create_stderr_console() -> Console:
     from rich.console import Console
 
     return Console(stderr=True, highlight=False, soft_wrap=True)
 
 
-def plain(text: str) -> Text:
-    """A text as it is, whoever wrote it: without markup, and without characters that a terminal would obey."""
+def to_plain_text(text: str) -> Text:
+    """Convert untrusted text for display, without interpreting markup, and without control characters for the
+    terminal.
+    """
     from rich.text import Text
 
-    return Text(text_file.legible(text))
+    return Text(text_file.replace_unprintable(text))
 
 
-def say(text: str) -> None:
+def print_message(text: str) -> None:
     """Print a message for the user."""
-    _console().print(plain(text))
+    _create_stderr_console().print(to_plain_text(text))
 
 
-def fail(text: str, code: int = 1) -> NoReturn:
+def exit_with_error(text: str, code: int = 1) -> NoReturn:
     """Print an error and exit."""
-    _console().print(plain(f"swoosh: {text}"), style="red")
+    _create_stderr_console().print(to_plain_text(f"swoosh: {text}"), style="red")
     raise click.exceptions.Exit(code)
 
 
-def need(found: Sized, what: str, code: int = 1) -> None:
-    """End a check that has nothing to check: it would show nothing."""
+def exit_if_nothing_to_check(found: Sized, what: str, code: int = 1) -> None:
+    """End the command with an error if there is nothing to check, since such a check would prove nothing."""
     if not found:
-        fail(f"nothing was checked: {what}", code)
+        exit_with_error(f"nothing was checked: {what}", code)
 
 
 @contextmanager
-def progress(what: str, size: int | None) -> Iterator[Callable[[int], None]]:
-    """Show on a terminal how far a long transfer has come. Call the result with the number of new bytes."""
+def show_transfer_progress(what: str, size: int | None) -> Iterator[Callable[[int], None]]:
+    """Show a progress bar for a long transfer on a terminal. Call the yielded function with the number of new bytes."""
     from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 
     columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
-    with Progress(*columns, console=_console()) as shown:
+    with Progress(*columns, console=_create_stderr_console()) as shown:
         task = shown.add_task(what, total=size)
         yield lambda count: shown.advance(task, count)

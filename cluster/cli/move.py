@@ -1,4 +1,4 @@
-"""``swoosh move``: takes the project of `swoosh up` to a cluster on servers."""
+"""Implements ``swoosh move``, which moves the project of `swoosh up` to a cluster on servers."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
 from cluster.agents.local.files import former_nodes_folder
 from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedKey
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.init import Plan, create, places_of
-from cluster.cli.keys import RECIPIENTS, replace
-from cluster.cli.messages import fail, say
-from cluster.config.editing import with_keys
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.init import Plan, create, parse_node_addresses
+from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.config.editing import set_toml_keys
 from cluster.integrity import restore
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import secret_files
-from swoosh.client.pins import with_pin
+from swoosh.client.pins import add_pin
 
 
 @click.command(epilog="Example: swoosh move ~/servers --at a.example:8080 --at b.example:8080 --at c.example:8080")
@@ -41,39 +41,45 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     It writes the files of the new nodes to DIRECTORY, with all tasks, their history and all identities. From then on,
     `swoosh up` uses those nodes instead of running its own. See docs/teams.md.
     """
-    places = places_of(at)
+    places = parse_node_addresses(at)
 
     def make_cluster(nodes: Sequence[Path]) -> moving.NewCluster:
         plan, source = Plan(len(places), at=places, private=True), partial(restore.load_from_stores, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
         endpoints = tuple(node["http"] for node in made["nodes"])
         if (key := PinnedKey(home)).key_file.exists():
-            certificate = key.certificate([host for host, _ in places], SystemClock())
+            certificate = key.create_certificate([host for host, _ in places], SystemClock())
             for node in made["nodes"]:
-                _serve_tls(directory / node["config"], certificate, key.pem())
-            endpoints = tuple(with_pin(each, key.pin()) for each in endpoints)
+                _install_pinned_tls_key(directory / node["config"], certificate, key.load_or_create_pem())
+            endpoints = tuple(add_pin(each, key.compute_pin()) for each in endpoints)
         return moving.NewCluster(made["cluster_id"], endpoints)
 
     try:
-        with in_one_line():
-            home = run(find_home(Path()))
-            endpoints = moving.move(home, directory, make_cluster).endpoints
+        with exit_on_storage_error():
+            home = run_async_command(find_home(Path()))
+            endpoints = moving.move_to_new_cluster(home, directory, make_cluster).endpoints
     except (RepositoryError, ValueError) as error:
-        fail(str(error))
-    say(f"Made the new cluster in {directory}. Bring each node's folder to its server, with genesis.json and")
-    say("license.json beside it, and start it there:")
+        exit_with_error(str(error))
+    print_message(f"Made the new cluster in {directory}. Bring each node's folder to its server, with genesis.json and")
+    print_message("license.json beside it, and start it there:")
     for number, endpoint in enumerate(endpoints, 1):
-        say(f"  swoosh serve --config {quote(str(directory / f'node-{number}' / 'swoosh.toml'))}    # {endpoint}")
-    say("Then run `swoosh up` here as before. Everybody who has joined runs this once:")
-    say(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
-    say(f"The old nodes are kept in {former_nodes_folder(home)}.")
+        print_message(
+            f"  swoosh serve --config {quote(str(directory / f'node-{number}' / 'swoosh.toml'))}    # {endpoint}"
+        )
+    print_message("Then run `swoosh up` here as before. Everybody who has joined runs this once:")
+    print_message(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
+    print_message(f"The old nodes are kept in {former_nodes_folder(home)}.")
 
 
-def _serve_tls(config: Path, certificate: bytes, key: bytes) -> None:
+def _install_pinned_tls_key(config: Path, certificate: bytes, key: bytes) -> None:
     """Give a new node the key that the members have pinned."""
-    home, sealed_key = config.parent, KEY + secret_files.SUFFIX
-    replace(home / CERTIFICATE, certificate, mode=0o644)
-    replace(home / sealed_key, secret_files.seal(key, secret_files.recipients_in(home / RECIPIENTS)))
-    replace(
-        config, with_keys(config.read_text(), "http", {"tls_key": sealed_key, "tls_certificate": CERTIFICATE}).encode()
+    home, sealed_key = config.parent, KEY + secret_files.AGE_FILE_SUFFIX
+    replace_file_keeping_owner(home / CERTIFICATE, certificate, mode=0o644)
+    replace_file_keeping_owner(
+        home / sealed_key,
+        secret_files.encrypt_for_recipients(key, secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)),
+    )
+    replace_file_keeping_owner(
+        config,
+        set_toml_keys(config.read_text(), "http", {"tls_key": sealed_key, "tls_certificate": CERTIFICATE}).encode(),
     )

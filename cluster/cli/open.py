@@ -1,4 +1,6 @@
-"""``swoosh open``: opens the page of a running `swoosh up` or `swoosh dev`, or serves one for an operator."""
+"""Implements ``swoosh open``, which opens the page of a running `swoosh up` or `swoosh dev`, or serves one for an
+operator.
+"""
 
 from __future__ import annotations
 
@@ -15,32 +17,38 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.local import dev_record
-from cluster.agents.local.browser import REDIRECT_FILE, is_remote_shell, open_private_address, open_public_address
-from cluster.agents.page.address import HOST, PORTS, page_url, stored_port, token_of
-from cluster.cli.board import home_here, users_home
-from cluster.cli.completion import task_ids
-from cluster.cli.connection import Connection, endpoint_option, token_option
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
+from cluster.agents.local.browser import REDIRECT_FILE_NAME, is_remote_shell, open_private_url, open_public_url
+from cluster.agents.page.address import (
+    PAGE_HOST,
+    PAGE_PORT_RANGE,
+    build_page_url,
+    load_or_create_token,
+    read_stored_port,
+)
+from cluster.cli.board import find_current_home, require_user_home
+from cluster.cli.completion import complete_task_id
+from cluster.cli.connection import CommandConnection, endpoint_option, token_option
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import key_option
-from cluster.cli.queries import state_of
-from cluster.network.ports import is_taken, is_unserved
-from cluster.runtime.process import stop_signal
+from cluster.cli.queries import fetch_state_or_exit
+from cluster.network.ports import is_closed_local_port, is_port_in_use
+from cluster.runtime.process import catch_stop_signals
 from swoosh.client import Key
 from swoosh.proposal import DEFAULT_PROJECT
 
-CLUSTER_SECONDS = 6.0
+CLUSTER_TIMEOUT_SECONDS = 6.0
 
 
-class _Page(NamedTuple):
-    """The address of a page, and the function that shows it in a browser and returns whether there is one."""
+class _PageLink(NamedTuple):
+    """Holds a page's URL, and a function that opens it in a browser and returns whether it found one."""
 
     url: str
     show: Callable[[str], bool]
 
 
 @click.command(epilog="Example: swoosh open parser")
-@click.argument("task", required=False, shell_complete=task_ids)
+@click.argument("task", required=False, shell_complete=complete_task_id)
 @click.option("--print", "only_print", is_flag=True, help="Print the address with its token, and start no browser.")
 @click.option("--project", help="Open the page at this project, where an operator can judge its council's tasks.")
 @key_option("With --project, an operator's key", required=False)
@@ -63,69 +71,84 @@ def open(
     """
     source = click.get_current_context().get_parameter_source
     is_named = ParameterSource.COMMANDLINE in (source("endpoints"), source("cluster"))
-    has_own_page = not is_named and (home := home_here()) is not None and (home.cluster_file.exists() or home.is_up)
+    has_own_page = (
+        not is_named and (home := find_current_home()) is not None and (home.cluster_file.exists() or home.is_up)
+    )
     try:
         if has_own_page:
-            _show(_page_of_repository(project, task), only_print=only_print)
+            _open_or_print_page(_find_repository_page(project, task), only_print=only_print)
         elif project or is_named:
-            connection = Connection(endpoints, "table", CLUSTER_SECONDS, token)
-            key = key or fail("the page signs verdicts with an operator's key; name it with --key")
-            run(_serve(connection, key, project, task, only_print=only_print))
+            connection = CommandConnection(endpoints, "table", CLUSTER_TIMEOUT_SECONDS, token)
+            key = key or exit_with_error("the page signs verdicts with an operator's key; name it with --key")
+            run_async_command(_serve_operator_page(connection, key, project, task, only_print=only_print))
         else:
-            _show(_page_of_dev(task) or _page_of_repository(None, task), only_print=only_print)
+            _open_or_print_page(_find_dev_page(task) or _find_repository_page(None, task), only_print=only_print)
     except (OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-def _show(page: _Page, *, only_print: bool) -> None:
+def _open_or_print_page(page: _PageLink, *, only_print: bool) -> None:
     if not only_print and page.show(page.url):
-        say("The page opens in your browser. If the browser cannot show it, use `swoosh open --print`.")
+        print_message("The page opens in your browser. If the browser cannot show it, use `swoosh open --print`.")
         return
     if is_remote_shell():
         port = urlsplit(page.url).port
-        forward = f"ssh -N -L {port}:{HOST}:{port} {getpass.getuser()}@{platform.node()}"
-        say(f"On the machine with your browser, forward the port with `{forward}`. Then open this address there:")
+        forward = f"ssh -N -L {port}:{PAGE_HOST}:{port} {getpass.getuser()}@{platform.node()}"
+        print_message(
+            f"On the machine with your browser, forward the port with `{forward}`. Then open this address there:"
+        )
     elif not only_print:
-        say("No browser was found. Open this address in one:")
+        print_message("No browser was found. Open this address in one:")
     click.echo(page.url)
 
 
-async def _serve(connection: Connection, key: Key, project: str | None, task: str | None, *, only_print: bool) -> None:
+async def _serve_operator_page(
+    connection: CommandConnection, key: Key, project: str | None, task: str | None, *, only_print: bool
+) -> None:
     """Serve the operator's page until the user stops the command."""
-    from cluster.agents.page.operator_page import serving_operator_page
+    from cluster.agents.page.operator_page import serve_operator_page
 
-    stopped = stop_signal()
-    async with connection.client(key) as client:
-        await state_of(client, project or DEFAULT_PROJECT, "HLCLast")
-        route = _route(project or DEFAULT_PROJECT, task) if project or task else None
-        async with serving_operator_page(client, connection.endpoints, connection.token, PORTS, route) as url:
+    stopped = catch_stop_signals()
+    async with connection.create_client(key) as client:
+        await fetch_state_or_exit(client, project or DEFAULT_PROJECT, "HLCLast")
+        route = _build_page_route(project or DEFAULT_PROJECT, task) if project or task else None
+        async with serve_operator_page(client, connection.endpoints, connection.token, PAGE_PORT_RANGE, route) as url:
             with tempfile.TemporaryDirectory(prefix="swoosh-page-") as folder:
-                _show(_Page(url, partial(open_private_address, Path(folder, REDIRECT_FILE))), only_print=only_print)
-                say("The page works until you press Ctrl-C.")
+                _open_or_print_page(
+                    _PageLink(url, partial(open_private_url, Path(folder, REDIRECT_FILE_NAME))), only_print=only_print
+                )
+                print_message("The page works until you press Ctrl-C.")
                 await stopped
 
 
-def _page_of_dev(task: str | None) -> _Page | None:
-    """Return the page of a node of `swoosh dev` that is up, if that runs."""
-    dev = dev_record.running()
+def _find_dev_page(task: str | None) -> _PageLink | None:
+    """Return the page of a running node of `swoosh dev`, or None if that command is not running."""
+    dev = dev_record.find_running_dev_cluster()
     if dev is None:
         return None
-    endpoint = min(dev.endpoints, key=is_unserved)
-    route = f"#{_route(DEFAULT_PROJECT, task)}" if task else ""
-    return _Page(f"{endpoint}/{route}", open_public_address)
+    endpoint = min(dev.endpoints, key=is_closed_local_port)
+    route = f"#{_build_page_route(DEFAULT_PROJECT, task)}" if task else ""
+    return _PageLink(f"{endpoint}/{route}", open_public_url)
 
 
-def _page_of_repository(project: str | None, task: str | None) -> _Page:
-    home = users_home("open")
+def _find_repository_page(project: str | None, task: str | None) -> _PageLink:
+    home = require_user_home("open")
     if not home.is_up:
-        fail(f"`swoosh up` is not running for {home.top}, and it serves the page; start it, or `swoosh up --detach`")
-    port = stored_port(home)
-    if port is None or not is_taken((HOST, port)):
-        fail("`swoosh up` serves no page yet. Wait until it is ready; if it is of an older version, start it again")
-    route = _route(project or home.membership().project, task) if project or task else None
-    return _Page(page_url(port, token_of(home), route), partial(open_private_address, home.folder / REDIRECT_FILE))
+        exit_with_error(
+            f"`swoosh up` is not running for {home.top}, and it serves the page; start it, or `swoosh up --detach`"
+        )
+    port = read_stored_port(home)
+    if port is None or not is_port_in_use((PAGE_HOST, port)):
+        exit_with_error(
+            "`swoosh up` serves no page yet. Wait until it is ready; if it is of an older version, start it again"
+        )
+    route = _build_page_route(project or home.membership().project, task) if project or task else None
+    return _PageLink(
+        build_page_url(port, load_or_create_token(home), route),
+        partial(open_private_url, home.folder / REDIRECT_FILE_NAME),
+    )
 
 
-def _route(project: str, task: str | None) -> str:
-    """Return the place of a task on the page, or else the project's statechart, which shows its council's tasks."""
+def _build_page_route(project: str, task: str | None) -> str:
+    """Return the page's route to a task, or else to the project's statechart, which shows its council's tasks."""
     return f"/{quote(project, safe='')}/" + (f"tasks/{quote(task, safe='')}" if task else "statechart")

@@ -1,4 +1,4 @@
-"""``swoosh outbox``: shows records that wait for delivery or are blocked, and why, and lets an admin intervene.
+"""Implements ``swoosh outbox``, which shows why records wait for delivery or are blocked, and lets an admin intervene.
 
 Only the leader delivers, so one of the endpoints must be the leader's own address.
 """
@@ -10,17 +10,17 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
 from cluster.cli.leader import find_leader
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import yes_option
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import key_option
 from swoosh.client import Key
 
-COLUMNS = ("OUTBOX", "SINK", "BACKLOG", "OLDEST", "DELIVERED", "FAILED", "REFUSED", "BLOCKED")
-HELD_COLUMNS = ("OUTBOX", "PROJECT", "SEQ", "REASON")
+OUTBOX_COLUMNS = ("OUTBOX", "SINK", "BACKLOG", "OLDEST", "DELIVERED", "FAILED", "REFUSED", "BLOCKED")
+BLOCKED_RECORD_COLUMNS = ("OUTBOX", "PROJECT", "SEQ", "REASON")
 
 
 @click.group()
@@ -29,38 +29,38 @@ def outbox() -> None:
 
 
 @outbox.command(epilog="Example: swoosh outbox show")
-@connected
-def show(connection: Connection) -> None:
+@connection_options
+def show(connection: CommandConnection) -> None:
     """Show the records that wait to be delivered.
 
     The leader has one outbox for each receiving system. This also shows which records block which projects.
     """
-    found = run(_show(connection))
-    if connection.as_json:
+    found = run_async_command(_fetch_outboxes(connection))
+    if connection.is_json_output:
         print_json(found)
         return
     outboxes = found["outboxes"].items()
-    print_table(COLUMNS, [_row(name, each) for name, each in outboxes])
+    print_table(OUTBOX_COLUMNS, [_build_outbox_row(name, each) for name, each in outboxes])
     for title in ("held", "passed_over"):
         rows = [(name, row["project"], row["seq"], row["reason"]) for name, each in outboxes for row in each[title]]
         if rows:
-            print_table(HELD_COLUMNS, rows, title=title.replace("_", " "))
+            print_table(BLOCKED_RECORD_COLUMNS, rows, title=title.replace("_", " "))
     for name, each in outboxes:
         if each["trouble"]:
-            say(f"{name}: {each['trouble']}")
+            print_message(f"{name}: {each['trouble']}")
 
 
 @outbox.command(epilog="Example: swoosh outbox retry bubble --key admin.pem")
 @click.argument("name", type=click.Choice(["bubble", "slurp"]))
 @key_option("An admin's key")
-@connected
-def retry(connection: Connection, name: str, key: Key) -> None:
+@connection_options
+def retry(connection: CommandConnection, name: str, key: Key) -> None:
     """Retry all waiting deliveries of an outbox now.
 
     Use it after the receiving system has been repaired.
     """
-    run(_order(connection, key, "outbox-retry", name))
-    say(f"{name}: retrying everything that waits")
+    run_async_command(_send_order_to_leader(connection, key, "outbox-retry", name))
+    print_message(f"{name}: retrying everything that waits")
 
 
 @outbox.command(epilog="Example: swoosh outbox pass-over bubble atlas 17 --key admin.pem")
@@ -69,33 +69,33 @@ def retry(connection: Connection, name: str, key: Key) -> None:
 @click.argument("seq", type=click.IntRange(min=1))
 @yes_option
 @key_option("An admin's key")
-@connected
-def pass_over(connection: Connection, name: str, project: str, seq: int, yes: bool, key: Key) -> None:
+@connection_options
+def pass_over(connection: CommandConnection, name: str, project: str, seq: int, yes: bool, key: Key) -> None:
     """Skip a record that the receiving system refuses.
 
     That system will never get the record. The cluster keeps the record, and a permanent note that it was skipped.
     """
     if not yes:
         click.confirm(f"{name} will never have record {seq} of {project}. Go on?", abort=True, err=True)
-    run(_order(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))
-    say(f"{name}: record {seq} of {project} is passed over")
+    run_async_command(_send_order_to_leader(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))
+    print_message(f"{name}: record {seq} of {project} is passed over")
 
 
-async def _show(connection: Connection) -> dict[str, Any]:
+async def _fetch_outboxes(connection: CommandConnection) -> dict[str, Any]:
     _, endpoint = await find_leader(connection)
-    async with replace(connection, endpoints=(endpoint,)).client() as client:
+    async with replace(connection, endpoints=(endpoint,)).create_client() as client:
         found: dict[str, Any] = await client.get("/outboxes")
     if found["outboxes"] is None:
-        fail(f"{found['node']} does not lead any more; ask again")
+        exit_with_error(f"{found['node']} does not lead any more; ask again")
     return found
 
 
-async def _order(connection: Connection, key: Key, order: str, target: str) -> None:
+async def _send_order_to_leader(connection: CommandConnection, key: Key, order: str, target: str) -> None:
     leader, endpoint = await find_leader(connection)
-    async with connection.client(key) as client:
+    async with connection.create_client(key) as client:
         await client.order(order, leader, endpoint, to=target)
 
 
-def _row(name: str, found: dict[str, Any]) -> tuple[Any, ...]:
+def _build_outbox_row(name: str, found: dict[str, Any]) -> tuple[Any, ...]:
     numbers = (found[key] for key in ("delivered", "failed", "refused", "blocked"))
     return (name, found["sink"], found["backlog"], f"{found['oldest_s']:.0f} s", *numbers)

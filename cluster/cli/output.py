@@ -12,7 +12,7 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.messages import plain
+from cluster.cli.messages import to_plain_text
 
 output_option = click.option(
     "-o",
@@ -42,15 +42,19 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, title:
     table = Table(Column(columns[0], no_wrap=True), *columns[1:], title=title, box=None, pad_edge=False)
     table.title_justify = "left"
     for row in rows:
-        table.add_row(*(plain("-" if cell is None else str(cell).expandtabs(1)) for cell in row))
+        table.add_row(*(to_plain_text("-" if cell is None else str(cell).expandtabs(1)) for cell in row))
     console = Console(highlight=False)
     longest = max((cell_len(str(each)) for each in table.columns[0].cells), default=0)
     console.width = console.width * (1 + 2 * longest // console.width) if console.is_terminal else sys.maxsize
     console.print(table)
 
 
-def show(output: str, document: Any, columns: Sequence[str], rows: Iterable[Sequence[Any]], last: str = "") -> None:
-    """Print what a command found as its option --output says: the document, or its rows in a table and a last line."""
+def print_result(
+    output: str, document: Any, columns: Sequence[str], rows: Iterable[Sequence[Any]], last: str = ""
+) -> None:
+    """Print a command's result as --output says: the document as JSON, or else the rows as a table with a final
+    line.
+    """
     if output == "json":
         print_json(document)
         return

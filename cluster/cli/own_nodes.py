@@ -10,18 +10,20 @@ from collections.abc import Sequence
 
 from cluster.agents.connecting import OwnNodesTransport, read_temporary_endpoints
 from cluster.agents.home import Home
-from cluster.agents.local.files import commands_lock
+from cluster.agents.local.files import commands_lock_path
 from cluster.agents.names import has_shared_lock, is_locked, try_lock, wait_for_lock
-from cluster.runtime.children import PACKAGES, BlockingProcess, ChildProcess, Stream, python_command
-from cluster.runtime.clock import stand_still
+from cluster.runtime.children import PACKAGE_ROOT, BlockingProcess, ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.clock import sleep_blocking
 from swoosh.client import ClientError
-from swoosh.client.local_reads import LocalReads
+from swoosh.client.local_reads import LoopbackTransport
 
-LOOK_SECONDS = 0.05
+LOCK_POLL_SECONDS = 0.05
 
 
 class NodesOnDemand:
-    """One command's use of the repository's own nodes, which it knows as ``endpoints``. The command must close it."""
+    """Starts the repository's own nodes for one command, which knows them as ``endpoints``. The command must close
+    it.
+    """
 
     def __init__(self, home: Home, endpoints: Sequence[str]) -> None:
         self.home, self.endpoints = home, endpoints
@@ -30,19 +32,21 @@ class NodesOnDemand:
 
     @property
     def are_in_use(self) -> bool:
-        """Whether the command uses temporary nodes."""
+        """Return whether the command uses temporary nodes."""
         return self._lock is not None
 
     def start(self) -> Sequence[str]:
-        """Have temporary nodes run until ``close``, unless `swoosh up` runs. Returns their endpoints, if any yet.
+        """Keep temporary nodes running until ``close``, unless `swoosh up` runs.
+
+        Return their endpoints, once those are known.
 
         Raises:
-            ClientError: they have failed.
+            ClientError: The nodes have failed.
         """
         if self.home.is_up:
             return ()
         if self._lock is None:
-            self._lock = wait_for_lock(commands_lock(self.home), shared=True)
+            self._lock = wait_for_lock(commands_lock_path(self.home), shared=True)
         if self._process and self._process.poll() is not None:
             ended, self._process = self._process, None
             if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
@@ -51,9 +55,9 @@ class NodesOnDemand:
             try:
                 os.ftruncate(lock, 0)
                 self._process = ChildProcess(
-                    python_command("cluster.cli.local_cluster", self.home.top, self.home.folder, str(lock)),
-                    folder=PACKAGES,  # it may outlive this command, so it must not keep the user's folder in use
-                    stderr=Stream.PIPE,
+                    build_python_command("cluster.cli.local_cluster", self.home.top, self.home.folder, str(lock)),
+                    folder=PACKAGE_ROOT,  # it may outlive this command, so it must not keep the user's folder in use
+                    stderr=StdioTarget.PIPE,
                     pass_fds=[lock],
                 ).start_blocking()
             finally:
@@ -61,26 +65,32 @@ class NodesOnDemand:
         return read_temporary_endpoints(self.home)
 
     def close(self) -> None:
-        """The last command waits until the nodes have ended, so that the folder can be copied or moved after it."""
+        """Release the nodes.
+
+        The last command waits until they have exited, so that the folder can then be copied or moved.
+        """
         if self._lock is None:
             return
         os.close(self._lock)
         self._lock = None
         while is_locked(self.home.temporary_lock):
-            if has_shared_lock(commands_lock(self.home)):
+            if has_shared_lock(commands_lock_path(self.home)):
                 return
-            stand_still(LOOK_SECONDS)
+            sleep_blocking(LOCK_POLL_SECONDS)
         if self._process:
             self._process.communicate()
             self._process = None
 
 
-class StartingTransport(OwnNodesTransport):
-    """Starts the nodes if they are stopped. Once it has reached those of `swoosh up`, it starts none: a command that
-    follows the log must not undo `swoosh stop`."""
+class NodeStartingTransport(OwnNodesTransport):
+    """Starts the nodes if they are stopped.
+
+    It starts none once it has reached those of `swoosh up`, because a command that follows the log must not undo
+    `swoosh stop`.
+    """
 
     def __init__(self, nodes: NodesOnDemand, token: str | None, *, may_start: bool) -> None:
-        super().__init__(nodes.home, nodes.endpoints, LocalReads(), token)
+        super().__init__(nodes.home, nodes.endpoints, LoopbackTransport(), token)
         self._nodes, self._may_start = nodes, may_start
 
     def endpoints(self) -> Sequence[str]:

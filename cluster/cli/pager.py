@@ -1,4 +1,4 @@
-"""The pager, the colours and the editor that the user has chosen for git."""
+"""Uses the pager, the colours and the editor that the user has chosen for git."""
 
 from __future__ import annotations
 
@@ -10,56 +10,62 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import inherited_environment
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
 
-_NOT_FOUND = 127
-"""The exit code of a shell that does not find a command."""
+_COMMAND_NOT_FOUND_EXIT_CODE = 127
+"""A shell exits with this code if it does not find a command."""
 
 
-def wants_colour() -> bool:
-    """Whether a diff gets colours: on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` says otherwise."""
+def should_colour_diff() -> bool:
+    """Return whether to colour a diff.
+
+    That is so on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` turns it off.
+    """
     is_wanted = sys.stdout.isatty() and not inherited_environment().get("NO_COLOR")
-    return is_wanted and _ask_git("config", "--get-colorbool", "color.diff", "true") == "true"
+    return is_wanted and _read_git_output("config", "--get-colorbool", "color.diff", "true") == "true"
 
 
-def show_paged(text: str) -> None:
-    """Print a text, on a terminal through git's pager. It must have no escape sequences but our colours."""
+def print_paged(text: str) -> None:
+    """Print a text, through git's pager if on a terminal.
+
+    The text must contain no escape sequences except SWOOSH's colours.
+    """
     data = text.encode(errors="surrogateescape")
-    pager = _ask_git("var", "GIT_PAGER") if sys.stdout.isatty() else ""
+    pager = _read_git_output("var", "GIT_PAGER") if sys.stdout.isatty() else ""
     sys.stdout.flush()
-    if not pager or _run(pager, data) == _NOT_FOUND:
+    if not pager or _run_interactive_command(pager, data) == _COMMAND_NOT_FOUND_EXIT_CODE:
         sys.stdout.buffer.write(data)
         sys.stdout.flush()
 
 
-def edited(text: str, name: str = "review.txt") -> str:
-    """The text after the user has changed it in git's editor, in a file of this name.
+def edit_in_git_editor(text: str, name: str = "review.txt") -> str:
+    """Let the user edit the text in git's editor, in a file of this name. Return the edited text.
 
     Raises:
-        OSError: there is no editor, or it failed.
+        OSError: There is no editor, or it failed.
     """
-    editor = _ask_git("var", "GIT_EDITOR")
+    editor = _read_git_output("var", "GIT_EDITOR")
     with TemporaryDirectory() as folder:
         file = Path(folder, name)
         file.write_text(text, encoding="utf-8")
-        if not editor or _run(f'{editor} "$@"', None, str(file)):
+        if not editor or _run_interactive_command(f'{editor} "$@"', None, str(file)):
             raise OSError(f"the editor {editor or 'of git'} failed; choose one with `git config --global core.editor`")
         return file.read_text(encoding="utf-8", errors="replace")
 
 
-def _ask_git(*words: str) -> str:
-    done = ChildProcess(("git", *words), stdout=Stream.PIPE, group=ProcessGroup.INHERITED).run_blocking()
+def _read_git_output(*words: str) -> str:
+    done = ChildProcess(("git", *words), stdout=StdioTarget.PIPE, group=ProcessGroup.INHERITED).run_blocking()
     return os.fsdecode(done.stdout).strip()
 
 
-def _run(command: str, data: bytes | None, *arguments: str) -> int:
-    """Run a shell command as git runs pagers and editors. Ctrl-C is for that program while it runs."""
+def _run_interactive_command(command: str, data: bytes | None, *arguments: str) -> int:
+    """Run a shell command as git runs pagers and editors. While it runs, only that program handles Ctrl-C."""
     child = ChildProcess(
         ("/bin/sh", "-c", command, command, *arguments),
         environment={"LESS": "FRX", "LV": "-c", **inherited_environment()},
-        stdin=Stream.INHERITED if data is None else Stream.PIPE,
-        stdout=Stream.INHERITED,
-        stderr=Stream.INHERITED,
+        stdin=StdioTarget.INHERITED if data is None else StdioTarget.PIPE,
+        stdout=StdioTarget.INHERITED,
+        stderr=StdioTarget.INHERITED,
         group=ProcessGroup.INHERITED,
     )
     with child.start_blocking() as program:

@@ -1,7 +1,7 @@
 """Shows the proposal for a goal, and lets the user accept it, edit it or request changes.
 
-`swoosh plan` and `swoosh review` both use this. Edits are kept in a file until they are accepted, so neither a fault in
-them, nor a refusal, nor the end of the command loses them.
+`swoosh plan` and `swoosh review` both use this. Edits stay in a file until they are accepted, so they survive a mistake
+in them, a refusal, and the end of the command.
 """
 
 from __future__ import annotations
@@ -12,117 +12,131 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.actions.base import Action
+from cluster.agents.actions.base import BoardAction
 from cluster.agents.actions.goals import AcceptPlan
-from cluster.agents.actions.verdicts import Reject
+from cluster.agents.actions.verdicts import RejectSubmission
 from cluster.agents.home import Home
-from cluster.agents.plans.proposal_notation import FILE, from_checklist, to_checklist
-from cluster.agents.policy.plans.goals import awaited_proposal, for_the_board
-from cluster.agents.policy.plans.proposal_text import proposal_text
-from cluster.agents.policy.plans.proposals import Proposal, faults, members_of
-from cluster.agents.policy.text import one_line
-from cluster.agents.policy.views.goal import Draft
-from cluster.cli.choices import Choice, choose
-from cluster.cli.messages import say
-from cluster.cli.pager import edited, show_paged
-from swoosh.client.tasks import Seen
+from cluster.agents.plans.proposal_notation import (
+    PROPOSAL_FILE_NAME,
+    format_proposal_checklist,
+    parse_proposal_checklist,
+)
+from cluster.agents.policy.plans.goals import get_pending_proposal, normalize_board_text
+from cluster.agents.policy.plans.proposal_text import format_proposal
+from cluster.agents.policy.plans.proposals import ParsedProposal, find_proposal_errors, get_proposed_task_fields
+from cluster.agents.policy.text import to_one_line
+from cluster.agents.policy.views.goal import ProposedTaskDraft
+from cluster.cli.choices import PromptChoice, prompt_for_choice
+from cluster.cli.messages import print_message
+from cluster.cli.pager import edit_in_git_editor, print_paged
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, ProposedTask
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 
-def presented(task: BoardTask) -> str:
-    """The agent's summary, and the proposal that waits."""
-    summary = f"\n{legible(task.note)}" if task.note else ""
-    return f"{one_line(task.agent)} proposes this plan.{summary}\n\n{proposal_text(awaited_proposal(task))}\n"
+def format_awaited_proposal(task: BoardTask) -> str:
+    """Format the agent's summary and the proposal that awaits a decision."""
+    summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
+    return f"{to_one_line(task.agent)} proposes this plan.{summary}\n\n{format_proposal(get_pending_proposal(task))}\n"
 
 
 @dataclass(frozen=True, slots=True)
 class PlanReview:
-    """The review of the proposal that ``task`` had when it was read. A verdict counts only for that one."""
+    """Lets the user review the proposal that ``task`` had when it was read. A verdict counts only for that proposal."""
 
     home: Home
     name: str
     task: BoardTask
-    read: Callable[[], Seen]
-    perform: Callable[[Action], bool]
-    """Tells the user how it went, and returns whether the action was carried out."""
+    read: Callable[[], BoardSnapshot]
+    perform: Callable[[BoardAction], bool]
+    """Performs an action, tells the user the outcome, and returns whether it succeeded."""
 
-    def decide(self, *ways_out: Choice) -> bool:
-        """Ask until the user has given a verdict, or has chosen a way out. Returns whether there is a verdict."""
-        proposal = self._show()
+    def prompt_for_verdict(self, *ways_out: PromptChoice) -> bool:
+        """Prompt until the user gives a verdict or chooses one of ``ways_out``. Return whether they gave a verdict."""
+        proposal = self._show_proposal()
         while True:
-            undo = [Choice.UNDO] * self._edits.exists()
-            accept = [Choice.ACCEPT] * (not proposal.faults)
-            match choose(self.name, *accept, Choice.EDIT, *undo, Choice.REJECT, *ways_out):
-                case Choice.ACCEPT if self._accept(proposal.tasks):
+            undo = [PromptChoice.UNDO] * self._edits_file.exists()
+            accept = [PromptChoice.ACCEPT] * (not proposal.faults)
+            match prompt_for_choice(self.name, *accept, PromptChoice.EDIT, *undo, PromptChoice.REJECT, *ways_out):
+                case PromptChoice.ACCEPT if self._accept_proposal(proposal.tasks):
                     return True
-                case Choice.REJECT if self._request_changes():
+                case PromptChoice.REJECT if self._request_changes():
                     return True
-                case Choice.ACCEPT | Choice.REJECT:
+                case PromptChoice.ACCEPT | PromptChoice.REJECT:
                     now = self.read().tasks[self.name]
-                    if not awaited_proposal(now) or now.evidence != self.task.evidence:
-                        self._say_where_edits_are()
+                    if not get_pending_proposal(now) or now.evidence != self.task.evidence:
+                        self._print_edits_location()
                         return False
-                case Choice.EDIT:
-                    self._edit()
-                    proposal = self._show()
-                case Choice.UNDO:
-                    self._edits.unlink(missing_ok=True)
-                    proposal = self._show()
+                case PromptChoice.EDIT:
+                    self._edit_proposal()
+                    proposal = self._show_proposal()
+                case PromptChoice.UNDO:
+                    self._edits_file.unlink(missing_ok=True)
+                    proposal = self._show_proposal()
                 case _:
-                    self._say_where_edits_are()
+                    self._print_edits_location()
                     return False
 
     @property
-    def _edits(self) -> Path:
+    def _edits_file(self) -> Path:
         return self.home.folder / "proposals" / f"{self.name}.{self.task.claims}.md"
 
-    def _show(self) -> Proposal:
-        """Show the proposal, with the user's edits if there are any, and its faults."""
-        board, tasks, notes = self.read(), awaited_proposal(self.task), list[str]()
-        if self._edits.exists():
-            proposal, notes = from_checklist(self._edits.read_text(encoding="utf-8", errors="replace"), board)
+    def _show_proposal(self) -> ParsedProposal:
+        """Show the proposal, including any edits by the user, and its errors."""
+        board, tasks, notes = self.read(), get_pending_proposal(self.task), list[str]()
+        if self._edits_file.exists():
+            proposal, notes = parse_proposal_checklist(
+                self._edits_file.read_text(encoding="utf-8", errors="replace"), board
+            )
             if not proposal.faults:
-                show_paged(f"The plan with your edits:\n\n{proposal_text(proposal.tasks)}\n\n")
+                print_paged(f"The plan with your edits:\n\n{format_proposal(proposal.tasks)}\n\n")
         else:
-            proposal = Proposal(tasks, faults(tasks, board))
-            show_paged(f"{presented(self.task)}\n")
+            proposal = ParsedProposal(tasks, find_proposal_errors(tasks, board))
+            print_paged(f"{format_awaited_proposal(self.task)}\n")
         for note in notes:
-            say(note)
+            print_message(note)
         if proposal.faults:
-            say("\n  ".join(["This plan cannot be accepted before it is corrected:", *proposal.faults]))
+            print_message("\n  ".join(["This plan cannot be accepted before it is corrected:", *proposal.faults]))
         return proposal
 
-    def _edit(self) -> None:
-        original = to_checklist(awaited_proposal(self.task))
+    def _edit_proposal(self) -> None:
+        original = format_proposal_checklist(get_pending_proposal(self.task))
         try:
-            before = self._edits.read_text(encoding="utf-8", errors="replace") if self._edits.exists() else original
-            if (text := edited(before, FILE)) == original:
-                self._edits.unlink(missing_ok=True)
+            before = (
+                self._edits_file.read_text(encoding="utf-8", errors="replace")
+                if self._edits_file.exists()
+                else original
+            )
+            if (text := edit_in_git_editor(before, PROPOSAL_FILE_NAME)) == original:
+                self._edits_file.unlink(missing_ok=True)
             else:
-                self._edits.parent.mkdir(exist_ok=True)
-                self._edits.write_text(text, encoding="utf-8")
+                self._edits_file.parent.mkdir(exist_ok=True)
+                self._edits_file.write_text(text, encoding="utf-8")
         except OSError as error:
-            say(str(error))
+            print_message(str(error))
 
-    def _accept(self, tasks: Sequence[ProposedTask]) -> bool:
-        """An acceptance command is run only if the approval contains it."""
-        is_plain = tasks == awaited_proposal(self.task) and not any(each.acceptance for each in tasks)
-        sent = None if is_plain else tuple(Draft(**members_of(each)) for each in tasks)
+    def _accept_proposal(self, tasks: Sequence[ProposedTask]) -> bool:
+        """Approve the tasks.
+
+        Send them with the approval if they were edited or have an acceptance command, since such a command runs only if
+        the approval contains it.
+        """
+        is_plain = tasks == get_pending_proposal(self.task) and not any(each.acceptance for each in tasks)
+        sent = None if is_plain else tuple(ProposedTaskDraft(**get_proposed_task_fields(each)) for each in tasks)
         if not self.perform(AcceptPlan(self.name, self.task.evidence, sent)):
             return False
-        self._edits.unlink(missing_ok=True)
+        self._edits_file.unlink(missing_ok=True)
         return True
 
     def _request_changes(self) -> bool:
-        if self._edits.exists():
-            say("The agent gets its own plan and your comments, but not your edits.")
-        reason = for_the_board(click.prompt("What must change", default="", show_default=False))
-        if not reason or not self.perform(Reject(self.name, self.task.evidence, reason)):
+        if self._edits_file.exists():
+            print_message("The agent gets its own plan and your comments, but not your edits.")
+        reason = normalize_board_text(click.prompt("What must change", default="", show_default=False))
+        if not reason or not self.perform(RejectSubmission(self.name, self.task.evidence, reason)):
             return False
-        self._say_where_edits_are()
+        self._print_edits_location()
         return True
 
-    def _say_where_edits_are(self) -> None:
-        if self._edits.exists():
-            say(f"Your edits are kept in {self._edits}.")
+    def _print_edits_location(self) -> None:
+        if self._edits_file.exists():
+            print_message(f"Your edits are kept in {self._edits_file}.")

@@ -1,4 +1,4 @@
-"""The options --project and --key say which project a command is about, and who signs its proposals."""
+"""Defines the options --project and --key, which name a command's project and the key that signs its proposals."""
 
 from __future__ import annotations
 
@@ -11,42 +11,49 @@ from click.shell_completion import CompletionItem
 
 from cluster.cli import known_clusters
 from cluster.cli.completion import complete_project
-from cluster.cli.options import FILE, Command
+from cluster.cli.options import EXISTING_FILE, CommandFunction
 from swoosh.client import Key
 from swoosh.proposal import DEFAULT_PROJECT
 
-KEY_FILE = "swoosh.key_file"
-"""Where the ``meta`` of a command's context has the file from which --key was loaded."""
+KEY_FILE_META_KEY = "swoosh.key_file"
+"""Under this key, a command context's ``meta`` stores the file from which --key was loaded."""
 
 
-def _project(ctx: click.Context, parameter: click.Parameter, value: str) -> str:
-    """What was typed, or else the project of the repository around the present folder."""
-    return value if known_clusters.is_typed(ctx, parameter) else known_clusters.of(ctx).project or value
+def _resolve_project_option(ctx: click.Context, parameter: click.Parameter, value: str) -> str:
+    """Return the project given on the command line, or else that of the repository that contains the current folder."""
+    return (
+        value
+        if known_clusters.is_on_command_line(ctx, parameter)
+        else known_clusters.get_selected_cluster(ctx).project or value
+    )
 
 
 project_option = click.option(
     "--project",
     default=DEFAULT_PROJECT,
     show_default="that of the repository, or default",
-    callback=_project,
+    callback=_resolve_project_option,
     shell_complete=complete_project,
     help="The project's name.",
 )
 
 
-def key_option(what: str, *, required: bool = True, known: bool = True) -> Callable[[Command], Command]:
-    """The option --key FILE, loaded. None if it is optional and not given. ``known``: the command has --cluster."""
+def key_option(what: str, *, required: bool = True, known: bool = True) -> Callable[[CommandFunction], CommandFunction]:
+    """Build the option --key FILE, which gives the command the loaded key, or None if it is optional and missing.
+
+    ``known`` says that the command has --cluster.
+    """
     return click.option(
         "--key",
-        type=FILE,
+        type=EXISTING_FILE,
         callback=functools.partial(_load_key, required=required),
         help=f"{what} (Ed25519, PKCS #8 PEM)." + " Default: that of --cluster, the repository or `swoosh dev`." * known,
-        shell_complete=_complete_key,
+        shell_complete=_complete_key_file,
     )
 
 
-def _complete_key(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
-    """The keys near the present directory; if none fits, the shell completes file names."""
+def _complete_key_file(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
+    """Complete the key files near the current directory. If none matches, let the shell complete file names."""
     near = [str(path) for depth in ("", "*/", "*/*/") for path in Path().glob(f"{depth}*.pem")]
     return [CompletionItem(path) for path in near if path.startswith(incomplete)] or [
         CompletionItem(incomplete, type="file")
@@ -54,7 +61,7 @@ def _complete_key(_: click.Context, __: click.Parameter, incomplete: str) -> lis
 
 
 def _load_key(ctx: click.Context, parameter: click.Parameter, value: Path | None, *, required: bool) -> Key | None:
-    value = ctx.meta[KEY_FILE] = value or known_clusters.key_file(ctx)
+    value = ctx.meta[KEY_FILE_META_KEY] = value or known_clusters.find_default_key_file(ctx)
     if value is None and required:
         raise click.MissingParameter(ctx=ctx, param=parameter)
     try:

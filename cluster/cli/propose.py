@@ -1,4 +1,4 @@
-"""``swoosh propose`` submits a transition; ``swoosh explain`` only shows what it would do."""
+"""Implements ``swoosh propose``, which submits a transition, and ``swoosh explain``, which only shows its effect."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from typing import Any, NamedTuple
 import click
 
 from cluster.cli.completion import complete_transition
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import UNKNOWN_EXIT
-from cluster.cli.formatting import cell, short
-from cluster.cli.messages import say
-from cluster.cli.options import read_object
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.cli.formatting import format_table_cell, shorten_hash
+from cluster.cli.messages import print_message
+from cluster.cli.options import read_json_object
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import key_option, project_option
-from cluster.cli.project_status import read_status, status_lines
-from cluster.cli.queries import chart_in_force, state_of, whole_hash
-from cluster.cli.submitting import submit
+from cluster.cli.project_status import fetch_project_status, format_status_lines
+from cluster.cli.queries import expand_state_hash, fetch_active_chart, fetch_state_or_exit
+from cluster.cli.submitting import submit_proposal
 from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected, Unknown
 from swoosh.client.client import OnStale
-from swoosh.outcome import CONDITIONS, Code, GuardOutcome
+from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, GuardOutcome
 from swoosh.proposal import CLUSTER
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 
-def _intent(command: Any) -> Any:
-    """The options for the content of a proposal."""
+def _proposal_content_options(command: Any) -> Any:
+    """Add the options that give a proposal's content to a command."""
     for option in (
         click.option(
             "--evidence",
@@ -55,7 +55,7 @@ def _intent(command: Any) -> Any:
     epilog="""Example: swoosh propose PROJECT_CREATED --project atlas --inputs '{"brief": "Map it"}' --key me.pem"""
 )
 @click.argument("transition", shell_complete=complete_transition)
-@_intent
+@_proposal_content_options
 @click.option(
     "--idem-key",
     help="The idempotency key: a proposal that is repeated with the same key is applied only once. Default: a new one.",
@@ -69,9 +69,9 @@ def _intent(command: Any) -> Any:
     help="If the state has changed since --head: report the refusal, or propose again on the new state.",
 )
 @key_option("The signer's key")
-@connected
+@connection_options
 def propose(
-    connection: Connection,
+    connection: CommandConnection,
     transition: str,
     project: str,
     inputs: str,
@@ -87,24 +87,24 @@ def propose(
     `swoosh transitions` lists the transitions. Exit 0 if it is accepted, 1 if it is refused, and 75 if the outcome is
     unknown. In that case, repeat the command with the same --idem-key.
     """
-    values = read_object(inputs, "--inputs")
+    values = read_json_object(inputs, "--inputs")
 
     async def ask(client: Client) -> Outcome:
-        await _check_named(client, project, values)
-        decided_on = None if head is None else await whole_hash(client, project, head)
+        await _check_named_project_exists(client, project, values)
+        decided_on = None if head is None else await expand_state_hash(client, project, head)
         about = {"inputs": values, "window_id": window_id, "evidence": evidence, "decided_on": decided_on}
-        return await submit(client, transition, project=project, idem_key=idem_key, on_stale=on_stale, **about)
+        return await submit_proposal(client, transition, project=project, idem_key=idem_key, on_stale=on_stale, **about)
 
-    report(connection, connection.ask(ask, key), again="Repeat it with --idem-key")
+    report_outcome(connection, connection.run_with_client(ask, key), again="Repeat it with --idem-key")
 
 
 @click.command(epilog="Example: swoosh explain INGESTION_SOURCES_RESOLVED --project atlas --key me.pem")
 @click.argument("transition", required=False, shell_complete=complete_transition)
-@_intent
+@_proposal_content_options
 @key_option("The signer's key, to check a transition", required=False)
-@connected
+@connection_options
 def explain(
-    connection: Connection,
+    connection: CommandConnection,
     transition: str | None,
     project: str,
     inputs: str,
@@ -118,57 +118,71 @@ def explain(
     for `swoosh propose --head`. Without TRANSITION, it says which steps move the project on, and who takes them.
     The JSON output then has the outcome of every transition that the current phases allow.
     """
-    values = read_object(inputs, "--inputs")
-    wants_outlook = not transition and not values and not connection.as_json
-    if wants_outlook and (status := connection.ask(lambda client: read_status(client, project))):
-        click.echo(legible("\n".join(status_lines(project, status, with_steps=True))))
-        say("`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it.")
+    values = read_json_object(inputs, "--inputs")
+    wants_outlook = not transition and not values and not connection.is_json_output
+    if wants_outlook and (status := connection.run_with_client(lambda client: fetch_project_status(client, project))):
+        click.echo(replace_unprintable("\n".join(format_status_lines(project, status, with_steps=True))))
+        print_message(
+            "`swoosh transitions NAME` lists the inputs of a transition, and `swoosh explain NAME` checks it."
+        )
         return
     if key is None:
         raise click.UsageError("a transition is checked for one signer; name that signer's key with --key")
 
     async def ask(client: Client) -> dict[str, Outcome]:
-        await _check_named(client, project, values)
+        await _check_named_project_exists(client, project, values)
         about: dict[str, Any] = {"inputs": values, "project": project, "window_id": window_id, "evidence": evidence}
-        names = [transition] if transition else await _within_reach(client, project)
+        names = [transition] if transition else await _list_possible_transitions(client, project)
         return {name: await client.propose(name, **about, dry_run=True) for name in names}
 
-    verdicts = connection.ask(ask, key)
+    verdicts = connection.run_with_client(ask, key)
     if not verdicts:
-        say("No transition is possible in the present phases.")
-    if connection.as_json:
-        print_json({name: {**_document(each), "against": _against(each)} for name, each in verdicts.items()})
+        print_message("No transition is possible in the present phases.")
+    if connection.is_json_output:
+        print_json(
+            {
+                name: {**_outcome_to_json(each), "against": _get_head_to_propose_on(each)}
+                for name, each in verdicts.items()
+            }
+        )
     elif transition:
-        _print_verdict(transition, verdicts[transition])
+        _print_dry_run_outcome(transition, verdicts[transition])
     else:
-        print_table(("TRANSITION", "WOULD BE", "BECAUSE"), (_summary(*each) for each in verdicts.items()))
+        print_table(("TRANSITION", "WOULD BE", "BECAUSE"), (_build_outcome_row(*each) for each in verdicts.items()))
 
 
-class Step(NamedTuple):
-    """What a command signs. Without a project, it changes what all projects share."""
+class StepToSign(NamedTuple):
+    """Describes the step that a command signs. Without a project, it changes the state that all projects share."""
 
     transition: str
     inputs: dict[str, Any]
     project: str = CLUSTER
     decided_on: str | None = None
-    """The state hash that the user has seen. Without it, a change in the meantime does not matter."""
+    """Holds the state hash that the user has seen. Without it, changes in the meantime do not matter."""
     idem_key: str | None = None
 
 
-def signs(group: click.Group, key: str, **settings: Any) -> Callable[[Callable[..., Step]], click.Command]:
-    """Make a command of ``group`` from a function that returns the step to sign.
+def signing_command(
+    group: click.Group, key: str, **settings: Any
+) -> Callable[[Callable[..., StepToSign]], click.Command]:
+    """Turn a function that returns the step to sign into a command of ``group``.
 
-    The function gets the connection and the arguments; it looks at the cluster and asks the user if it must. ``key``
-    says whose key signs. The command shows the outcome, and ends as `swoosh propose`.
+    The function gets the connection and the arguments. It may read the cluster and prompt the user. ``key`` says whose
+    key signs. The command prints the outcome, and exits as `swoosh propose` does.
     """
 
-    def define(step: Callable[..., Step]) -> click.Command:
+    def define(step: Callable[..., StepToSign]) -> click.Command:
         @key_option(key)
-        @connected
-        def command(connection: Connection, key: Key, **arguments: Any) -> None:
+        @connection_options
+        def command(connection: CommandConnection, key: Key, **arguments: Any) -> None:
             wanted = step(connection, **arguments)
             on_stale = "refuse" if wanted.decided_on else "resubmit"
-            report(connection, connection.ask(lambda each: submit(each, **wanted._asdict(), on_stale=on_stale), key))
+            report_outcome(
+                connection,
+                connection.run_with_client(
+                    lambda each: submit_proposal(each, **wanted._asdict(), on_stale=on_stale), key
+                ),
+            )
 
         made = group.command(step.__name__, help=step.__doc__, **settings)(command)
         made.params[:0] = reversed(getattr(step, "__click_params__", []))
@@ -177,28 +191,30 @@ def signs(group: click.Group, key: str, **settings: Any) -> Callable[[Callable[.
     return define
 
 
-async def command(connection: Connection, key: Key, transition: str, inputs: dict[str, Any]) -> Outcome:
-    """Propose a command, which changes what all projects share."""
-    async with connection.client(key) as client:
-        return await submit(client, transition, inputs=inputs, project=CLUSTER, on_stale="resubmit")
+async def propose_cluster_step(
+    connection: CommandConnection, key: Key, transition: str, inputs: dict[str, Any]
+) -> Outcome:
+    """Propose a step that changes the state that all projects share."""
+    async with connection.create_client(key) as client:
+        return await submit_proposal(client, transition, inputs=inputs, project=CLUSTER, on_stale="resubmit")
 
 
-def report(
-    connection: Connection,
+def report_outcome(
+    connection: CommandConnection,
     outcome: Outcome,
     *,
     again: str = "Before you repeat it, check whether it was applied; its key is",
 ) -> None:
-    """Print an outcome, and exit with its code."""
-    if connection.as_json:
-        print_json(_document(outcome))
+    """Print an outcome. Unless it was accepted, exit with the matching code."""
+    if connection.is_json_output:
+        print_json(_outcome_to_json(outcome))
     elif isinstance(outcome, Accepted):
         rows = [
             (
                 outcome.transition,
                 "yes (before)" if outcome.duplicate else "yes",
                 outcome.index,
-                short(outcome.state_post_hash),
+                shorten_hash(outcome.state_post_hash),
                 outcome.idem_key,
             )
         ]
@@ -206,30 +222,34 @@ def report(
     elif isinstance(outcome, Refused):
         _print_refusal(outcome)
     else:
-        say(f"unknown: {outcome.reason}")
-        say(f"It may still be applied, once at most. {again} {outcome.idem_key}")
-    code = 0 if isinstance(outcome, Accepted) else UNKNOWN_EXIT if _is_open(outcome) else 1
+        print_message(f"unknown: {outcome.reason}")
+        print_message(f"It may still be applied, once at most. {again} {outcome.idem_key}")
+    code = 0 if isinstance(outcome, Accepted) else UNKNOWN_OUTCOME_EXIT_CODE if _is_outcome_undecided(outcome) else 1
     if code:
         raise click.exceptions.Exit(code)
 
 
-def _is_open(outcome: Outcome) -> bool:
-    """Whether the outcome is open. Even if no node accepted it this time, an earlier attempt with the same key may
-    succeed.
+def _is_outcome_undecided(outcome: Outcome) -> bool:
+    """Return whether the proposal may still be applied.
+
+    Even if no node accepted it this time, an earlier attempt with the same key may succeed.
     """
-    return isinstance(outcome, Unknown) or (isinstance(outcome, Refused) and outcome.code in CONDITIONS)
+    return isinstance(outcome, Unknown) or (isinstance(outcome, Refused) and outcome.code in CLUSTER_CONDITION_CODES)
 
 
-async def _check_named(client: Client, project: str, inputs: dict[str, Any]) -> None:
-    """Check that a command names an existing project. Guards cannot: they see only their own."""
+async def _check_named_project_exists(client: Client, project: str, inputs: dict[str, Any]) -> None:
+    """Check that the project named in a cluster step's inputs exists.
+
+    Guards cannot, because they see only their own project.
+    """
     if project == CLUSTER and "project" in inputs:
         with suppress(Rejected):  # a proposal needs no read token
-            await state_of(client, str(inputs["project"]), "HLCLast")
+            await fetch_state_or_exit(client, str(inputs["project"]), "HLCLast")
 
 
-async def _within_reach(client: Client, project: str) -> list[str]:
-    """The transitions that are possible in the project's current phases."""
-    chart, found = (await chart_in_force(client)).of(project), await client.state(project)
+async def _list_possible_transitions(client: Client, project: str) -> list[str]:
+    """List the transitions that are possible in the project's current phases."""
+    chart, found = (await fetch_active_chart(client)).get_statechart(project), await client.state(project)
     if found is None:
         return [transition.name for transition in chart.transitions.values() if transition.creates]
     phases = {name: region.initial for name, region in chart.regions.items()}  # of a region that was never used
@@ -242,14 +262,14 @@ async def _within_reach(client: Client, project: str) -> list[str]:
     ]
 
 
-def _document(outcome: Outcome) -> dict[str, Any]:
+def _outcome_to_json(outcome: Outcome) -> dict[str, Any]:
     from msgspec import to_builtins
 
     found: dict[str, Any] = {"outcome": type(outcome).__name__.lower(), **to_builtins(outcome)}
     return found
 
 
-def _summary(name: str, outcome: Outcome) -> tuple[str, str, str]:
+def _build_outcome_row(name: str, outcome: Outcome) -> tuple[str, str, str]:
     match outcome:
         case Accepted():
             return name, "accepted", ""
@@ -264,23 +284,26 @@ def _summary(name: str, outcome: Outcome) -> tuple[str, str, str]:
             return name, "unknown", outcome.reason
 
 
-def _print_verdict(name: str, outcome: Outcome) -> None:
+def _print_dry_run_outcome(name: str, outcome: Outcome) -> None:
     match outcome:
         case Accepted():
-            say(f"{name} would be accepted; HEAD would become {outcome.state_post_hash}")
+            print_message(f"{name} would be accepted; HEAD would become {outcome.state_post_hash}")
             _print_guards(outcome.guard_outcomes)
-            rows = [(change.path, cell(change.before), cell(change.after)) for change in outcome.changes]
+            rows = [
+                (change.path, format_table_cell(change.before), format_table_cell(change.after))
+                for change in outcome.changes
+            ]
             print_table(("FIELD", "BEFORE", "AFTER"), rows)
-            click.echo(f"propose against: {_against(outcome)}")
+            click.echo(f"propose against: {_get_head_to_propose_on(outcome)}")
         case Refused():
             _print_guards(outcome.guard_outcomes)
             _print_refusal(outcome)
         case Unknown():
-            say(f"unknown: {outcome.reason}")
+            print_message(f"unknown: {outcome.reason}")
 
 
-def _against(outcome: Outcome) -> str | None:
-    """The state hash that a proposal must name now."""
+def _get_head_to_propose_on(outcome: Outcome) -> str | None:
+    """Return the state hash that a proposal must name now."""
     match outcome:
         case Accepted():
             return outcome.state_pre_hash
@@ -298,10 +321,10 @@ def _print_guards(outcomes: Iterable[GuardOutcome]) -> None:
 
 def _print_refusal(refused: Refused) -> None:
     """Print the refusal, its reasons, and what to do next."""
-    say(f"refused {refused.code}" + (f" by guard {refused.failing_guard}" if refused.failing_guard else ""))
+    print_message(f"refused {refused.code}" + (f" by guard {refused.failing_guard}" if refused.failing_guard else ""))
     for reason in refused.reasons:
-        say(f"  {reason}")
+        print_message(f"  {reason}")
     if refused.help:
-        say(f"Next: {refused.help}")
+        print_message(f"Next: {refused.help}")
     if refused.state_hash:
-        say(f"HEAD is {refused.state_hash}")
+        print_message(f"HEAD is {refused.state_hash}")

@@ -1,7 +1,8 @@
-"""``swoosh quarantine``: shows why a project is quarantined, and ends the quarantine.
+"""Implements ``swoosh quarantine``, which shows why a project is quarantined, and ends the quarantine.
 
-A release states that a person has checked every finding. So the command shows the findings, asks, and names exactly
-these and the state they are from. If a finding has been added in the meantime, the release is refused.
+A release states that a person has checked every finding. So the command shows the findings, asks for confirmation, and
+names exactly these findings and the state that they came from. If a finding was added in the meantime, the release is
+refused.
 """
 
 from __future__ import annotations
@@ -11,14 +12,14 @@ from typing import Any
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.formatting import short
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FILE, yes_option
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.formatting import shorten_hash
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FILE, yes_option
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
-from cluster.cli.propose import Step, signs
-from cluster.cli.queries import projects_of, state_of
+from cluster.cli.propose import StepToSign, signing_command
+from cluster.cli.queries import fetch_state_or_exit, iter_project_rows
 from swoosh.client import Client
 
 FINDING_COLUMNS = ("RULE", "LOCATION", "VALUE-HASH", "SENT-BY")
@@ -31,17 +32,19 @@ def quarantine() -> None:
 
 @quarantine.command(epilog="Example: swoosh quarantine show --project atlas")
 @click.option("--project", help="Show only this project. Default: every quarantined project.")
-@connected
-def show(connection: Connection, project: str | None) -> None:
+@connection_options
+def show(connection: CommandConnection, project: str | None) -> None:
     """Show why projects are quarantined."""
 
     async def ask(client: Client) -> tuple[int, dict[str, Any]]:
-        rows = [] if project else [row async for row in projects_of(client)]
+        rows = [] if project else [row async for row in iter_project_rows(client)]
         names = [project] if project else [row["project"] for row in rows if row["quarantined"]]
-        return len(rows), {name: (await state_of(client, name, "Policy")).projection["Policy"] for name in names}
+        return len(rows), {
+            name: (await fetch_state_or_exit(client, name, "Policy")).projection["Policy"] for name in names
+        }
 
-    count, found = connection.ask(ask)
-    if connection.as_json:
+    count, found = connection.run_with_client(ask)
+    if connection.is_json_output:
         print_json(found)
         return
     for name, region in found.items():
@@ -50,7 +53,7 @@ def show(connection: Connection, project: str | None) -> None:
         click.echo(f"none of {count} projects is quarantined")
 
 
-@signs(
+@signing_command(
     quarantine,
     "A person's policy key",
     epilog="Example: swoosh quarantine release --project atlas --reason 'a test key' --key policy.pem",
@@ -58,25 +61,25 @@ def show(connection: Connection, project: str | None) -> None:
 @project_option
 @click.option("--reason", required=True, help="Why the project may continue; this is recorded.")
 @yes_option
-def release(connection: Connection, project: str, reason: str, yes: bool) -> Step:
+def release(connection: CommandConnection, project: str, reason: str, yes: bool) -> StepToSign:
     """Lift a project's quarantine, so that it continues.
 
     This confirms that you have checked every finding that it shows. Exit codes as for `swoosh propose`.
     """
-    held = connection.ask(lambda client: state_of(client, project, "Policy"))
+    held = connection.run_with_client(lambda client: fetch_state_or_exit(client, project, "Policy"))
     region = held.projection["Policy"]
     if region["Phase"] != "QUARANTINED":
-        fail(f"{project} is not quarantined")
+        exit_with_error(f"{project} is not quarantined")
     _print_findings(project, region)
     if not yes:
-        say("If a secret was exposed, replace it first: releasing the project does not make it safe again.")
+        print_message("If a secret was exposed, replace it first: releasing the project does not make it safe again.")
         click.confirm("Have you checked all of these, and may the project continue?", abort=True, err=True)
     named = [{"rule": each["Rule"], "location": each["Location"]} for each in region["Findings"]]
     inputs = {"reason": reason, "findings": named}
-    return Step("POLICY_QUARANTINE_RELEASED", inputs, project, held.state_hash)
+    return StepToSign("POLICY_QUARANTINE_RELEASED", inputs, project, held.state_hash)
 
 
-@signs(
+@signing_command(
     quarantine,
     "A person's policy key",
     epilog="Example: swoosh quarantine reassess --project atlas --policy policy.toml --key policy.pem",
@@ -86,30 +89,31 @@ def release(connection: Connection, project: str, reason: str, yes: bool) -> Ste
     "--policy",
     "path",
     required=True,
-    type=FILE,
+    type=EXISTING_FILE,
     help="The policy file by which recorded findings are judged again.",
 )
 @click.option("--address", help="An address to record, at which others can read the policy. Default: its hash.")
-def reassess(connection: Connection, project: str, path: Path, address: str | None) -> Step:
+def reassess(connection: CommandConnection, project: str, path: Path, address: str | None) -> StepToSign:
     """Judge the recorded findings by another policy.
 
     Findings that the new policy permits no longer keep the project in quarantine.
     """
-    from cluster.cli.policy import load
+    from cluster.cli.policy import load_policy_or_exit
 
-    policy = load(path)
+    policy = load_policy_or_exit(path)
     inputs = {
         "policy_version": policy.version,
         "policy": address or policy.hash,
-        "quarantines": list(policy.quarantines),
+        "quarantines": list(policy.quarantining_rules),
     }
-    held = connection.ask(lambda client: state_of(client, project, "Policy"))
-    return Step("POLICY_UPDATED", inputs, project, held.state_hash)
+    held = connection.run_with_client(lambda client: fetch_state_or_exit(client, project, "Policy"))
+    return StepToSign("POLICY_UPDATED", inputs, project, held.state_hash)
 
 
 def _print_findings(project: str, region: dict[str, Any]) -> None:
     rows = [
-        (each["Rule"], each["Location"], short(each["ValueHash"]), each["Principal"]) for each in region["Findings"]
+        (each["Rule"], each["Location"], shorten_hash(each["ValueHash"]), each["Principal"])
+        for each in region["Findings"]
     ]
     title = f"{project} {region['Phase']}: {region['Rationale'] or '-'} (policy {region['PolicyVersion'] or '-'})"
     print_table(FINDING_COLUMNS, rows, title=title)

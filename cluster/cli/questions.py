@@ -7,11 +7,13 @@ import os
 import sys
 import termios
 
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 
 def is_user_present() -> bool:
-    """Whether this runs in a terminal, and not as a background job, which reading would suspend."""
+    """Return whether the process runs in a terminal's foreground. A background job would be suspended if it read
+    input.
+    """
     if not (sys.stderr.isatty() and os.isatty(0)):
         return False
     try:
@@ -20,11 +22,11 @@ def is_user_present() -> bool:
         return True
 
 
-async def confirm(question: str) -> bool:
-    """Whether the user answers yes. What was typed before the question does not count."""
+async def ask_yes_or_no(question: str) -> bool:
+    """Ask a question, and return whether the user answers yes. Discard input that was typed before the question."""
     loop, typed = asyncio.get_running_loop(), asyncio.Event()
     termios.tcflush(0, termios.TCIFLUSH)
-    print(f"{legible(question)} [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"{replace_unprintable(question)} [y/N] ", end="", file=sys.stderr, flush=True)
     loop.add_reader(0, typed.set)
     try:
         await typed.wait()

@@ -1,22 +1,22 @@
-"""``swoosh queue``: what is being checked, and what waits to be merged."""
+"""Implements ``swoosh queue``, which shows the work that is being checked or waits to be merged."""
 
 from __future__ import annotations
 
 import click
 
-from cluster.agents.policy.reports.task_list import FETCHED
+from cluster.agents.policy.reports.task_list import TASKS_FETCHED_PER_STATE
 from cluster.agents.policy.status.queue_status import (
     CHECKS_SHOWN,
     WAITING_SHOWN,
     QueueStatus,
-    checked_text,
-    elapsed,
-    queue_status,
-    target_lines,
+    build_queue_status,
+    describe_check_subject,
+    format_elapsed_time,
+    format_target_status,
 )
-from cluster.cli.board import OLDER_CHART, ask, now_ms, records_merges
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import say
+from cluster.cli.board import OLD_STATECHART_MESSAGE, does_chart_record_merges, now_ms, run_with_cluster
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client
@@ -25,8 +25,8 @@ from swoosh.state import TaskState
 
 @click.command(epilog="Example: swoosh queue")
 @project_option
-@connected
-def queue(connection: Connection, project: str) -> None:
+@connection_options
+def queue(connection: CommandConnection, project: str) -> None:
     """Show what is being checked, and what waits to be merged.
 
     It also shows the latest checks, and the recent moves of the target (the branch that work is merged into). The JSON
@@ -35,20 +35,20 @@ def queue(connection: Connection, project: str) -> None:
 
     async def read(client: Client) -> QueueStatus:
         board = Board(client, project)
-        seen, _, recorded, *_ = await board.excerpt(each=FETCHED)
-        if seen.count_in(TaskState.ACCEPTED) > FETCHED:
+        seen, _, recorded, *_ = await board.excerpt(each=TASKS_FETCHED_PER_STATE)
+        if seen.count_in_states(TaskState.ACCEPTED) > TASKS_FETCHED_PER_STATE:
             seen, recorded = await board.read_with_queue()
-        if not await records_merges(client, recorded):
-            say(f"Only the waiting tasks are shown: {OLDER_CHART}.")
-        return queue_status(seen, recorded, now_ms())
+        if not await does_chart_record_merges(client, recorded):
+            print_message(f"Only the waiting tasks are shown: {OLD_STATECHART_MESSAGE}.")
+        return build_queue_status(seen, recorded, now_ms())
 
-    status = ask(connection, read)
-    if connection.as_json:
+    status = run_with_cluster(connection, read)
+    if connection.is_json_output:
         print_json(status)
         return
-    click.echo("\n".join(target_lines(status)) + "\n")
+    click.echo("\n".join(format_target_status(status)) + "\n")
     if status.waiting:
-        rows = ((each.task, elapsed(each.age_ms), each.why) for each in status.waiting[:WAITING_SHOWN])
+        rows = ((each.task, format_elapsed_time(each.age_ms), each.why) for each in status.waiting[:WAITING_SHOWN])
         print_table(("TASK", "WAITING", "WHY"), rows)
     else:
         click.echo("No task waits to be merged.")
@@ -57,7 +57,12 @@ def queue(connection: Connection, project: str) -> None:
     if status.checks:
         click.echo()
         checks = (
-            (each.number, f"{elapsed(each.age_ms)} ago", checked_text(each.purpose, (), each.tasks), each.result)
+            (
+                each.number,
+                f"{format_elapsed_time(each.age_ms)} ago",
+                describe_check_subject(each.purpose, (), each.tasks),
+                each.result,
+            )
             for each in status.checks[:CHECKS_SHOWN]
         )
         print_table(("CHECK", "ENDED", "OF", "RESULT"), checks)

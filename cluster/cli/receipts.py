@@ -1,4 +1,4 @@
-"""``swoosh receipts``: exchanges the receipts of changes with a git remote. It needs no cluster."""
+"""Implements ``swoosh receipts``, which exchanges the receipts of changes with a git remote. It needs no cluster."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ import click
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
 
 
 @click.group()
@@ -26,8 +26,8 @@ def push(remote: str | None) -> None:
 
     REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
     """
-    remote, _, after = _exchange(ReceiptStore.push, remote)
-    say(f"Receipts on {remote}: {after}." if after else "This repository has no receipts to push.")
+    remote, _, after = _exchange_receipts(ReceiptStore.push, remote)
+    print_message(f"Receipts on {remote}: {after}." if after else "This repository has no receipts to push.")
 
 
 @receipts.command(epilog="Example: swoosh receipts fetch origin")
@@ -37,13 +37,15 @@ def fetch(remote: str | None) -> None:
 
     REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
     """
-    remote, before, after = _exchange(ReceiptStore.fetch, remote)
+    remote, before, after = _exchange_receipts(ReceiptStore.fetch, remote)
     none = f"{remote} has no receipts. Whoever has taken the work sends them with `swoosh receipts push`."
-    say(f"New receipts from {remote}: {after - before}." if after else none)
+    print_message(f"New receipts from {remote}: {after - before}." if after else none)
 
 
-def _exchange(step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str | None) -> tuple[str, int, int]:
-    """Returns the remote, and how many receipts this repository has before and after the step."""
+def _exchange_receipts(
+    step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str | None
+) -> tuple[str, int, int]:
+    """Push or fetch receipts. Return the remote, and the number of receipts in this repository before and after."""
 
     async def go() -> tuple[str, int, int]:
         home = await find_home(Path.cwd())
@@ -53,6 +55,6 @@ def _exchange(step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str 
         return chosen, before, await store.count()
 
     try:
-        return run(go())
+        return run_async_command(go())
     except (RepositoryError, OSError) as error:
-        fail(str(error))
+        exit_with_error(str(error))

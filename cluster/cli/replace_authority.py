@@ -1,8 +1,8 @@
-"""``swoosh certs replace-authority``: gives a cluster a new certificate authority while it serves.
+"""Implements ``swoosh certs replace-authority``, which gives a cluster a new certificate authority while it serves.
 
-There are three steps, and each begins only when every running node reports that it has taken the one before. So any two
-nodes accept each other at all times. The only record of progress is the files themselves: a step that is done changes
-nothing when it is repeated, so an interrupted command is simply run again. The old authority's key is not needed.
+There are three steps, and each begins only when every running node reports that it has completed the one before. So any
+two nodes accept each other at all times. The files themselves are the only record of progress. Repeating a completed
+step changes nothing, so an interrupted command is simply run again. The old authority's key is not needed.
 """
 
 from __future__ import annotations
@@ -19,101 +19,127 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.cluster_directory import NEXT_AUTHORITY, ClusterDirectory
-from cluster.cli.connection import Connection, connected, is_given
-from cluster.cli.errors import UNKNOWN_EXIT, in_one_line, run
-from cluster.cli.init import AUTHORITY_LIFE, CERTIFICATE_LIFE, CLOCK_SLACK
-from cluster.cli.keys import RECIPIENTS, replace
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER, yes_option
+from cluster.cli.cluster_directory import NEXT_AUTHORITY_FILE, ClusterDirectory
+from cluster.cli.connection import CommandConnection, connection_options, is_option_given
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error, run_async_command
+from cluster.cli.init import AUTHORITY_LIFETIME, CERTIFICATE_LIFETIME, CLOCK_SKEW_ALLOWANCE
+from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER, yes_option
 from cluster.config import Misconfigured
-from cluster.config.reader import read
+from cluster.config.reader import read_config_file
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.durable import sync_names
+from cluster.runtime.durable import sync_directory
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import AUTHORITY, NODE, KeyPair, Trust
-from cluster.security.key_tokens import token_for
+from cluster.security.certificates import AUTHORITY, NODE, KeyPair, TrustedAuthorities
+from cluster.security.key_tokens import create_read_token
 from cluster.security.secret_files import SecretError
 from cluster.security.tls import Credentials, PeerName
 from swoosh.client import Client, Key, Policy, Unavailable
 
 LOOK_SECONDS, ASK_SECONDS = 0.5, 3.0
-REPORT_SECONDS = 12.0
-"""How long the command waits before it says for what. Nodes read their files every five seconds."""
-AGAIN = "The cluster keeps serving. Run the same command again to go on"
-FILES = (AUTHORITY, NODE, config.TLS_KEY)
-"""No step changes all of them. But the operator can repeat one command, which also suits a node that missed a step."""
-_KEY_BEGINS = b"-----BEGIN PRIVATE KEY-----"
+WAIT_NOTICE_SECONDS = 12.0
+"""The command waits this long before it says what it is waiting for. Nodes reread their files every five seconds."""
+RERUN_ADVICE = "The cluster keeps serving. Run the same command again to go on"
+CERTIFICATE_FILES = (AUTHORITY, NODE, config.TLS_KEY_FILE_NAME)
+"""The operator copies these files in every step.
+
+No step changes all of them, but one repeatable command also suits a node that missed a step.
+"""
+_PRIVATE_KEY_HEADER = b"-----BEGIN PRIVATE KEY-----"
 
 
-class NodeFiles:
-    """The certificates in one node's directory. Nothing here needs the node's identity, which may be elsewhere."""
+class NodeCertificateFiles:
+    """Manages the certificates in one node's directory. It does not need the node's identity, which may be
+    elsewhere.
+    """
 
     def __init__(self, directory: ClusterDirectory, node: str) -> None:
-        if not directory.has(node):
+        if not directory.has_node(node):
             raise Misconfigured(f"{node} is a member, but {directory.path} lacks its directory; copy it here")
         self._name, self._home = PeerName(node, directory.cluster_id), directory.path / node
-        self.folder = self._home / read(directory.config_of(node), {}).file.peer.certificates
-        self._recipients = secret_files.recipients_in(self._home / RECIPIENTS)
-        self._trust()  # fails before anything is changed
+        self.folder = self._home / read_config_file(directory.get_config_path(node), {}).file.peer.certificates
+        self._recipients = secret_files.read_recipients_file(self._home / RECIPIENTS_FILE_NAME)
+        self._read_trust()  # fails before anything is changed
 
-    def trust_too(self, authority: KeyPair) -> None:
+    def add_trusted_authority(self, authority: KeyPair) -> None:
         """Add an authority to those that the node trusts."""
-        if certificates.authority_id(authority.certificate) not in self._trust().authorities:
-            replace(self.folder / AUTHORITY, authority.certificate + (self.folder / AUTHORITY).read_bytes())
+        if certificates.compute_authority_id(authority.certificate) not in self._read_trust().authorities:
+            replace_file_keeping_owner(
+                self.folder / AUTHORITY, authority.certificate + (self.folder / AUTHORITY).read_bytes()
+            )
 
-    def certify_by(self, authority: KeyPair) -> None:
-        """Give the node a new key and certificate. The certificate comes last, and so shows that both are written."""
-        if self._trust().issuer == certificates.authority_id(authority.certificate):
+    def issue_certificate(self, authority: KeyPair) -> None:
+        """Give the node a new key and certificate. The certificate is written last, so it shows that both are
+        complete.
+        """
+        if self._read_trust().issuer == certificates.compute_authority_id(authority.certificate):
             return
-        now = _now()
-        until = min(now + CERTIFICATE_LIFE, certificates.not_after(authority.certificate))
-        made = certificates.make_node(authority, self._name, not_before=now - CLOCK_SLACK, not_after=until)
-        replace(self.folder / config.TLS_KEY, secret_files.seal(made.key, self._recipients))
-        replace(self.folder / NODE, made.certificate, mode=0o644)
+        now = _utc_now()
+        until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(authority.certificate))
+        made = certificates.issue_node_certificate(
+            authority, self._name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until
+        )
+        replace_file_keeping_owner(
+            self.folder / config.TLS_KEY_FILE_NAME, secret_files.encrypt_for_recipients(made.key, self._recipients)
+        )
+        replace_file_keeping_owner(self.folder / NODE, made.certificate, mode=0o644)
 
-    def trust_only(self, authority: KeyPair) -> None:
-        """Withdraw all other authorities."""
-        replace(self.folder / AUTHORITY, authority.certificate)
+    def remove_other_authorities(self, authority: KeyPair) -> None:
+        """Make the node trust only this authority."""
+        replace_file_keeping_owner(self.folder / AUTHORITY, authority.certificate)
 
-    def _trust(self) -> Trust:
+    def _read_trust(self) -> TrustedAuthorities:
         trusted, own = ((self.folder / name).read_bytes() for name in (AUTHORITY, NODE))
         try:
-            return certificates.trust_of(Credentials(self.folder, trusted, own, key=b""))
+            return certificates.list_trusted_authorities(Credentials(self.folder, trusted, own, key=b""))
         except ValueError:
             raise Misconfigured(f"{AUTHORITY} or {NODE} in {self.folder} is damaged; copy both from the node") from None
 
 
-class Step(NamedTuple):
-    """``write`` changes the files of a node. ``is_taken`` gets what the node reports, and the new authority."""
+class AuthorityReplacementStep(NamedTuple):
+    """Describes one step of the replacement.
+
+    ``write`` changes a node's files. ``is_taken`` checks the node's report against the new authority.
+    """
 
     title: str
-    write: Callable[[NodeFiles, KeyPair], None]
-    is_taken: Callable[[Trust, str], bool]
+    write: Callable[[NodeCertificateFiles, KeyPair], None]
+    is_taken: Callable[[TrustedAuthorities, str], bool]
 
 
-STEPS = (
-    Step("trust the new authority too", NodeFiles.trust_too, lambda has, new: new in has.authorities),
-    Step("get certificates from it", NodeFiles.certify_by, lambda has, new: has.issuer == new),
-    Step("refuse the old authority", NodeFiles.trust_only, lambda has, new: has.authorities == (new,)),
+REPLACEMENT_STEPS = (
+    AuthorityReplacementStep(
+        "trust the new authority too",
+        NodeCertificateFiles.add_trusted_authority,
+        lambda has, new: new in has.authorities,
+    ),
+    AuthorityReplacementStep(
+        "get certificates from it", NodeCertificateFiles.issue_certificate, lambda has, new: has.issuer == new
+    ),
+    AuthorityReplacementStep(
+        "refuse the old authority",
+        NodeCertificateFiles.remove_other_authorities,
+        lambda has, new: has.authorities == (new,),
+    ),
 )
 
 
-class Member(msgspec.Struct, frozen=True):
-    """A row of `GET /members`, as far as it matters here."""
+class MemberTrustReport(msgspec.Struct, frozen=True):
+    """Holds the fields of a row of `GET /members` that the replacement needs."""
 
     id: str
     role: str
-    trust: Trust | None = None
+    trust: TrustedAuthorities | None = None
     trouble: str | None = None
 
     @property
-    def answers(self) -> bool:
+    def is_responding(self) -> bool:
         return self.role != "unknown"
 
 
 @click.command("replace-authority", epilog="Example: swoosh certs replace-authority my-cluster")
-@click.argument("directory", type=FOLDER)
+@click.argument("directory", type=EXISTING_FOLDER)
 @click.option(
     "--stopped",
     multiple=True,
@@ -128,9 +154,9 @@ class Member(msgspec.Struct, frozen=True):
     help="Seconds to wait for the nodes in each step. After that the command exits with 75, and can be run again.",
 )
 @yes_option
-@connected
+@connection_options
 def replace_authority(
-    connection: Connection, directory: Path, stopped: tuple[str, ...], wait: float, yes: bool
+    connection: CommandConnection, directory: Path, stopped: tuple[str, ...], wait: float, yes: bool
 ) -> None:
     """Give the cluster a new certificate authority while it serves.
 
@@ -139,29 +165,33 @@ def replace_authority(
     nodes that run elsewhere when it says so. If it is interrupted, run it again.
     """
     try:
-        with in_one_line():
+        with exit_on_storage_error():
             files = ClusterDirectory(directory)
-            endpoints = connection.endpoints if is_given("endpoints") else tuple(files.urls.values())
-            token = connection.token if is_given("token") else _admin_token(files) or connection.token
-            guide = Guide(files, endpoints, token, frozenset(stopped), wait)
-            nodes = {node: NodeFiles(files, node) for node in run(guide.members())}
-            if not (yes or (directory / NEXT_AUTHORITY).exists()) and sys.stdin.isatty():
+            endpoints = connection.endpoints if is_option_given("endpoints") else tuple(files.urls.values())
+            token = connection.token if is_option_given("token") else _derive_admin_token(files) or connection.token
+            guide = AuthorityReplacementGuide(files, endpoints, token, frozenset(stopped), wait)
+            nodes = {
+                node: NodeCertificateFiles(files, node) for node in run_async_command(guide.check_and_list_members())
+            }
+            if not (yes or (directory / NEXT_AUTHORITY_FILE).exists()) and sys.stdin.isatty():
                 click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
-            authority = _next_authority(files)
-            run(guide.carry_out(nodes, authority))
-            _make_current(directory, authority)
+            authority = _load_or_create_next_authority(files)
+            run_async_command(guide.complete_steps(nodes, authority))
+            _install_authority(directory, authority)
     except (Misconfigured, SecretError, ValueError) as error:
-        fail(str(error))
-    say(f"The old authority is refused. The new one is in {directory}: keep its ca.key safe, and delete older copies.")
+        exit_with_error(str(error))
+    print_message(
+        f"The old authority is refused. The new one is in {directory}: keep its ca.key safe, and delete older copies."
+    )
     for node in stopped:
-        say(f"Before you start {node}, give it {', '.join(FILES)} from {nodes[node].folder}.")
-    new = certificates.authority_id(authority.certificate)
+        print_message(f"Before you start {node}, give it {', '.join(CERTIFICATE_FILES)} from {nodes[node].folder}.")
+    new = certificates.compute_authority_id(authority.certificate)
     connection.show({"authority": new, "nodes": list(nodes)}, ("NODE", "AUTHORITY"), [(node, new) for node in nodes])
 
 
 @dataclass(frozen=True, slots=True)
-class Guide:
-    """One run of the command. ``wait`` is in seconds."""
+class AuthorityReplacementGuide:
+    """Carries out one run of ``swoosh certs replace-authority``. ``wait`` is in seconds."""
 
     files: ClusterDirectory
     endpoints: tuple[str, ...]
@@ -169,84 +199,90 @@ class Guide:
     stopped: frozenset[str]
     wait: float
 
-    async def members(self) -> list[str]:
-        """The names of all members, if their authority can be replaced now."""
+    async def check_and_list_members(self) -> list[str]:
+        """Return the names of all members, after checking that their authority can be replaced now."""
         try:
-            found = await self._ask()
+            found = await self._fetch_members()
         except Unavailable as error:
             if self.stopped != self.files.urls.keys():
                 raise Unavailable(f"{error}. Start the nodes, or name their addresses with --endpoint") from None
             return sorted(self.stopped)
         for node in sorted(self.stopped):
-            if node not in found or found[node].answers:
-                fail(f"--stopped: {node} {'is running' if node in found else 'is not a member'}")
-        if old := [node for node, member in found.items() if member.answers and member.trust is None]:
-            fail(f"upgrade {', '.join(old)} first: an older release keeps trusting the old authority")
+            if node not in found or found[node].is_responding:
+                exit_with_error(f"--stopped: {node} {'is running' if node in found else 'is not a member'}")
+        if old := [node for node, member in found.items() if member.is_responding and member.trust is None]:
+            exit_with_error(f"upgrade {', '.join(old)} first: an older release keeps trusting the old authority")
         return sorted(found)
 
-    async def carry_out(self, nodes: Mapping[str, NodeFiles], authority: KeyPair) -> None:
-        """Do whatever is left of the three steps."""
-        new = certificates.authority_id(authority.certificate)
+    async def complete_steps(self, nodes: Mapping[str, NodeCertificateFiles], authority: KeyPair) -> None:
+        """Carry out the three steps, as far as they are not done yet."""
+        new = certificates.compute_authority_id(authority.certificate)
         try:
-            for number, step in enumerate(STEPS, 1):
-                say(f"Step {number} of {len(STEPS)}: the nodes {step.title}.")
+            for number, step in enumerate(REPLACEMENT_STEPS, 1):
+                print_message(f"Step {number} of {len(REPLACEMENT_STEPS)}: the nodes {step.title}.")
                 for each in nodes.values():
                     step.write(each, authority)
-                await self._until_taken(step, new, {node: nodes[node] for node in nodes if node not in self.stopped})
+                await self._wait_for_step(step, new, {node: nodes[node] for node in nodes if node not in self.stopped})
         except asyncio.CancelledError:
-            say(f"Interrupted. {AGAIN}.")
+            print_message(f"Interrupted. {RERUN_ADVICE}.")
             raise
 
-    async def _until_taken(self, step: Step, new: str, nodes: Mapping[str, NodeFiles]) -> None:
+    async def _wait_for_step(
+        self, step: AuthorityReplacementStep, new: str, nodes: Mapping[str, NodeCertificateFiles]
+    ) -> None:
         clock, reported = SystemClock(), list[str]()
-        deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + REPORT_SECONDS
-        obstacles = await self._obstacles(step, new, nodes)
+        deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + WAIT_NOTICE_SECONDS
+        obstacles = await self._find_obstacles(step, new, nodes)
         if obstacles:
-            say("If these nodes run elsewhere, copy the files into their directories there now:")
+            print_message("If these nodes run elsewhere, copy the files into their directories there now:")
         for node in obstacles:
-            say(f"  {node}: {' '.join(str(nodes[node].folder / name) for name in FILES)}")
+            print_message(f"  {node}: {' '.join(str(nodes[node].folder / name) for name in CERTIFICATE_FILES)}")
         while obstacles:
             now, lines = clock.monotonic(), [f"Waiting: {node} {why}" for node, why in obstacles.items()]
             if lines != reported and now >= min(report_at, deadline):
-                reported, report_at = lines, now + REPORT_SECONDS
+                reported, report_at = lines, now + WAIT_NOTICE_SECONDS
                 for line in lines:
-                    say(line)
+                    print_message(line)
             if now >= deadline:
-                fail(f"the old authority is still trusted. {AGAIN}", UNKNOWN_EXIT)
+                exit_with_error(f"the old authority is still trusted. {RERUN_ADVICE}", UNKNOWN_OUTCOME_EXIT_CODE)
             await clock.sleep(LOOK_SECONDS)
-            obstacles = await self._obstacles(step, new, nodes)
+            obstacles = await self._find_obstacles(step, new, nodes)
 
-    async def _obstacles(self, step: Step, new: str, nodes: Collection[str]) -> dict[str, str]:
-        """Why each node cannot go on to the next step."""
+    async def _find_obstacles(self, step: AuthorityReplacementStep, new: str, nodes: Collection[str]) -> dict[str, str]:
+        """Return, for each node that is not ready for the next step, the reason why."""
         try:
-            found = await self._ask() if nodes else {}
+            found = await self._fetch_members() if nodes else {}
         except Unavailable as error:
             return dict.fromkeys(nodes, f"cannot be asked: {error}")
         obstacles = {}
         for node in nodes:
-            member = found.get(node, Member(node, "unknown"))
+            member = found.get(node, MemberTrustReport(node, "unknown"))
             trouble = f" ({member.trouble})" if member.trouble else ""
-            if not member.answers:
+            if not member.is_responding:
                 obstacles[node] = f"does not answer{trouble}. Start it, or run this again with --stopped {node}"
             elif member.trust is None or not step.is_taken(member.trust, new):
                 obstacles[node] = f"does not use the new files yet{trouble}"
         return obstacles
 
-    async def _ask(self) -> dict[str, Member]:
-        """What the endpoints know of the members. Raises Unavailable if none answers."""
-        answers = await asyncio.gather(*map(self._ask_one, self.endpoints))
+    async def _fetch_members(self) -> dict[str, MemberTrustReport]:
+        """Fetch the members' reports from all endpoints. Raise Unavailable if none responds."""
+        answers = await asyncio.gather(*map(self._fetch_members_from, self.endpoints))
         documents = [each for each in answers if not isinstance(each, Unavailable)]
         if not documents:
             raise Unavailable(str(answers[0]))
         for each in documents:
             if each["cluster_id"] != self.files.cluster_id:
-                fail(f"{self.files.path} belongs to {self.files.cluster_id}, but {each['cluster_id']} has answered")
+                exit_with_error(
+                    f"{self.files.path} belongs to {self.files.cluster_id}, but {each['cluster_id']} has answered"
+                )
             if each.get("member_change"):
-                fail("a change of members is in progress; finish or cancel it first, with `swoosh member change`")
-        rows = [msgspec.convert(row, Member) for each in documents for row in each["members"]]
-        return {row.id: row for row in sorted(rows, key=lambda row: (row.id, row.answers))}
+                exit_with_error(
+                    "a change of members is in progress; finish or cancel it first, with `swoosh member change`"
+                )
+        rows = [msgspec.convert(row, MemberTrustReport) for each in documents for row in each["members"]]
+        return {row.id: row for row in sorted(rows, key=lambda row: (row.id, row.is_responding))}
 
-    async def _ask_one(self, endpoint: str) -> dict[str, Any] | Unavailable:
+    async def _fetch_members_from(self, endpoint: str) -> dict[str, Any] | Unavailable:
         async with Client(endpoint, token=self.token, policy=Policy(ASK_SECONDS, ASK_SECONDS)) as client:
             try:
                 return dict(await client.get("/members"))
@@ -254,30 +290,30 @@ class Guide:
                 return error
 
 
-def _admin_token(files: ClusterDirectory) -> str | None:
+def _derive_admin_token(files: ClusterDirectory) -> str | None:
     key = files.path / "keys" / "admin.pem"
-    return token_for(Key.load(key), files.cluster_id) if key.exists() else None
+    return create_read_token(Key.load(key), files.cluster_id) if key.exists() else None
 
 
-def _next_authority(files: ClusterDirectory) -> KeyPair:
-    """The authority that an interrupted run has made, or else a new one."""
-    path, now = files.path / NEXT_AUTHORITY, _now()
+def _load_or_create_next_authority(files: ClusterDirectory) -> KeyPair:
+    """Return the authority that an interrupted run has created, or else create a new one."""
+    path, now = files.path / NEXT_AUTHORITY_FILE, _utc_now()
     if not path.exists():
-        made = certificates.make_authority(
-            files.cluster_id, not_before=now - CLOCK_SLACK, not_after=now + AUTHORITY_LIFE
+        made = certificates.create_authority(
+            files.cluster_id, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=now + AUTHORITY_LIFETIME
         )
-        replace(path, made.certificate + made.key)
-    certificate, begins, key = path.read_bytes().partition(_KEY_BEGINS)
-    certificates.private_key(begins + key, f"the key in {path}")
+        replace_file_keeping_owner(path, made.certificate + made.key)
+    certificate, begins, key = path.read_bytes().partition(_PRIVATE_KEY_HEADER)
+    certificates.parse_private_key(begins + key, f"the key in {path}")
     return KeyPair(certificate, begins + key)
 
 
-def _make_current(directory: Path, authority: KeyPair) -> None:
-    replace(directory / "ca.key", authority.key)
-    replace(directory / AUTHORITY, authority.certificate, mode=0o644)
-    (directory / NEXT_AUTHORITY).unlink()
-    sync_names(directory)
+def _install_authority(directory: Path, authority: KeyPair) -> None:
+    replace_file_keeping_owner(directory / "ca.key", authority.key)
+    replace_file_keeping_owner(directory / AUTHORITY, authority.certificate, mode=0o644)
+    (directory / NEXT_AUTHORITY_FILE).unlink()
+    sync_directory(directory)
 
 
-def _now() -> datetime:
+def _utc_now() -> datetime:
     return datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)

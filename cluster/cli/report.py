@@ -1,4 +1,6 @@
-"""``swoosh report`` and ``swoosh stop``: what has come of a run of `swoosh up`, and how to end it from elsewhere."""
+"""Implements ``swoosh report``, which shows the results of `swoosh up`, and ``swoosh stop``, which ends it from
+elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -12,19 +14,19 @@ import click
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.names import names_in_use
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_json
 from cluster.runtime.clock import SystemClock
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 if TYPE_CHECKING:
-    from cluster.agents.policy.reports.report import Report
+    from cluster.agents.policy.reports.report import RunReport
 
 
 @click.command(epilog="Example: swoosh report ~/atlas")
-@click.argument("repository", type=FOLDER, default=Path())
+@click.argument("repository", type=EXISTING_FOLDER, default=Path())
 @click.option("--diff", is_flag=True, help="Show the diff of all merged work that you have not taken yet instead.")
 @output_option
 def report(repository: Path, diff: bool, output: str) -> None:
@@ -34,80 +36,80 @@ def report(repository: Path, diff: bool, output: str) -> None:
     its tests and its cost. It also works after `swoosh up` has ended.
     """
     if diff:
-        _diff(repository, output)
+        _print_untaken_diff(repository, output)
     else:
-        _report(repository, output, stop_first=False)
+        _build_and_print_report(repository, output, stop_first=False)
 
 
 @click.command(epilog="Example: swoosh stop ~/atlas")
-@click.argument("repository", type=FOLDER, default=Path())
+@click.argument("repository", type=EXISTING_FOLDER, default=Path())
 @output_option
 def stop(repository: Path, output: str) -> None:
     """Stop `swoosh up`, and print its report.
 
     Its agents save their work and give their tasks back first. Those of a separate `swoosh agent` keep running.
     """
-    _report(repository, output, stop_first=True)
+    _build_and_print_report(repository, output, stop_first=True)
 
 
-def _report(repository: Path, output: str, *, stop_first: bool) -> None:
+def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) -> None:
     from cluster.agents.local import background
-    from cluster.agents.local.files import record_file
-    from cluster.agents.local.records import current_report
+    from cluster.agents.local.files import run_record_path
+    from cluster.agents.local.records import build_current_report
 
-    async def go() -> Report:
+    async def go() -> RunReport:
         home, clock = await find_home(repository), SystemClock()
-        background.refuse_agents(home, "stop" if stop_first else "report")
+        background.reject_agent_callers(home, "stop" if stop_first else "report")
         if stop_first and home.is_up:
-            say("Stopping `swoosh up`. Its agents save their work first.")
-            await background.stop(home, clock)
-            if not record_file(home).exists():
-                say("It was stopped while it started, so there is nothing to report.")
+            print_message("Stopping `swoosh up`. Its agents save their work first.")
+            await background.stop_up_process(home, clock)
+            if not run_record_path(home).exists():
+                print_message("It was stopped while it started, so there is nothing to report.")
                 raise click.exceptions.Exit
         elif stop_first:
-            say(f"`swoosh up` is not running for {home.top}.")
+            print_message(f"`swoosh up` is not running for {home.top}.")
         if stop_first and (others := names_in_use(home.folder / "agents")):
-            say(
+            print_message(
                 f"Agents that were started separately are still running: {', '.join(others)}. "
                 "To stop them, press Ctrl-C where `swoosh agent` runs, or end their MCP session."
             )
-        return await current_report(home, clock)
+        return await build_current_report(home, clock)
 
     try:
-        found = run(go())
+        found = run_async_command(go())
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     if output == "json":
         print_json(found)
     else:
         print_report(found)
 
 
-def _diff(repository: Path, output: str) -> None:
+def _print_untaken_diff(repository: Path, output: str) -> None:
     from cluster.agents.local import background, records
     from cluster.agents.take.outstanding import compare_with_merged_work
     from cluster.cli.forge_options import use_known_forge
-    from cluster.cli.task_diff import Change, change_of, print_change
+    from cluster.cli.task_diff import TaskDiff, print_task_diff, read_comparison_diff
 
-    async def go() -> Change:
+    async def go() -> TaskDiff:
         home = await find_home(repository)
-        background.refuse_agents(home, "report")
-        known = await records.read_board(home) or records.load(home)
+        background.reject_agent_callers(home, "report")
+        known = await records.try_read_board(home) or records.load_run_record(home)
         if known is None:
             raise FileNotFoundError(f"no report is stored for {home.top}; run `swoosh up`")
         await use_known_forge(home)
-        return await change_of(home, await compare_with_merged_work(home, known.board.rules))
+        return await read_comparison_diff(home, await compare_with_merged_work(home, known.board.rules))
 
     try:
-        change = run(go())
+        change = run_async_command(go())
     except (RepositoryError, OSError, ValueError) as error:
-        fail(str(error))
-    print_change(change, as_json=output == "json")
+        exit_with_error(str(error))
+    print_task_diff(change, as_json=output == "json")
 
 
-def print_report(found: Report) -> None:
+def print_report(found: RunReport) -> None:
     """Print a report for a person to read."""
-    from cluster.agents.policy.reports.report import report_lines
+    from cluster.agents.policy.reports.report import format_run_report
 
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-    click.echo(legible("\n".join(report_lines(found, columns))))
+    click.echo(replace_unprintable("\n".join(format_run_report(found, columns))))

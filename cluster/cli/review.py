@@ -1,4 +1,6 @@
-"""``swoosh review``: goes through the questions, submissions and stuck tasks that wait, or through merged work."""
+"""Implements ``swoosh review``, which goes through waiting questions, submissions and stuck tasks, or through
+merged work.
+"""
 
 from __future__ import annotations
 
@@ -7,52 +9,65 @@ from dataclasses import dataclass
 
 import click
 
-from cluster.agents.actions.base import Action, ActionError, NotAccepted
-from cluster.agents.actions.messages import answer_to
-from cluster.agents.actions.tasks import Drop, FollowUp, Retry
-from cluster.agents.actions.verdicts import AllowPush, Approve, Reject
-from cluster.agents.changes.comparison import TaskWork, earlier_reviews
-from cluster.agents.changes.isolated import isolated
-from cluster.agents.changes.patch import for_terminal, summary
-from cluster.agents.changes.reply import Reply
+from cluster.agents.actions.base import ActionError, ActionNotAccepted, BoardAction
+from cluster.agents.actions.messages import build_answer_action
+from cluster.agents.actions.tasks import AddFollowUpTask, DropTaskAction, RetryTaskAction
+from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
+from cluster.agents.changes.comparison import TaskCommitReader, list_earlier_reviews
+from cluster.agents.changes.isolated import open_isolated_repository
+from cluster.agents.changes.patch import format_diffstat, format_patch_for_terminal
+from cluster.agents.changes.reply import EditorReview
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.records import current_source
-from cluster.agents.policy.reports.report import need_entries, need_lines
-from cluster.agents.policy.reports.result_text import REVIEW_COMMAND
-from cluster.agents.policy.status.result import Result, evidence_lines, result_of
-from cluster.agents.policy.status.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
-from cluster.agents.policy.status.task_wording import diff_command
-from cluster.agents.policy.submissions.unpushed import waiting_text
-from cluster.agents.policy.tasks.revert import revert_note
-from cluster.agents.policy.text import SHORT, counted, one_line
-from cluster.agents.policy.views.needs import Need, Needs
-from cluster.agents.policy.views.source import Source
+from cluster.agents.local.records import build_view_source
+from cluster.agents.policy.reports.report import build_need_entries, format_need_entries
+from cluster.agents.policy.reports.result_text import REVIEW_MERGED_COMMAND
+from cluster.agents.policy.status.result import UntakenWorkSummary, format_submission_evidence, summarize_untaken_work
+from cluster.agents.policy.status.task_status import (
+    EndedWithQuestion,
+    InReview,
+    PlanProposed,
+    RunningAgentAsks,
+    derive_awaiting_input_status,
+)
+from cluster.agents.policy.status.task_wording import format_diff_command
+from cluster.agents.policy.submissions.unpushed import explain_awaited_push
+from cluster.agents.policy.tasks.revert import describe_revert_status
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_one_line
+from cluster.agents.policy.views.needs import BoardNeeds, Need
+from cluster.agents.policy.views.source import BoardViewSource
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_outstanding_work
-from cluster.cli.acting import perform
-from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
-from cluster.cli.choices import Choice, choose, is_interactive
-from cluster.cli.connection import Connection, connected
-from cluster.cli.council_tasks import NO_TASKS, PAGE, has_council, read_council_tasks, review_council, say_status
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
-from cluster.cli.pager import edited, show_paged, wants_colour
+from cluster.cli.acting import perform_action
+from cluster.cli.board import now_ms, require_user_home, run_with_cluster, run_with_cluster_and_git, user_key_option
+from cluster.cli.choices import PromptChoice, is_interactive, prompt_for_choice
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.council_tasks import (
+    NO_TASKS,
+    TASKS_PER_PAGE,
+    has_council,
+    print_project_status,
+    read_council_tasks,
+    review_council,
+)
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.pager import edit_in_git_editor, print_paged, should_colour_diff
 from cluster.cli.plan_review import PlanReview
 from cluster.cli.project_options import project_option
 from cluster.cli.steering import ask_about_dependents
-from cluster.cli.task_diff import Change, read_change
+from cluster.cli.task_diff import TaskDiff, read_task_diff
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key, Unknown
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, LineComment, TaskState
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
-_NO_TERMINAL = (
+_NO_TERMINAL_ERROR = (
     "`swoosh review` asks you questions, so it needs a terminal. In a script, use `swoosh tasks`, "
     "`swoosh task diff ID`, and then `swoosh task approve`, `swoosh task reject` or `swoosh task answer`"
 )
-_NO_TERMINAL_FOR_MERGED = (
+_NO_TERMINAL_ERROR_FOR_MERGED = (
     "`swoosh review` asks you questions, so it needs a terminal. In a script, use `swoosh report`, "
     "`swoosh task diff ID`, and then `swoosh task revert` or `swoosh task follow-up`"
 )
@@ -61,9 +76,9 @@ _NO_TERMINAL_FOR_MERGED = (
 @click.command(epilog="Example: swoosh review")
 @click.option("--merged", is_flag=True, help="Go through the merged work that you have not taken yet instead.")
 @project_option
-@your_key
-@connected
-def review(connection: Connection, project: str, key: Key, merged: bool) -> None:
+@user_key_option
+@connection_options
+def review(connection: CommandConnection, project: str, key: Key, merged: bool) -> None:
     """Go through the questions and the work that wait for you.
 
     Each submission is shown in git's pager, with the task and with any warnings from SWOOSH's automatic inspection of
@@ -77,273 +92,327 @@ def review(connection: Connection, project: str, key: Key, merged: bool) -> None
     With --merged, the tasks with the heaviest findings come first. You keep each, revert it, or ask for a follow-up.
     """
     if not is_interactive():
-        fail(_NO_TERMINAL_FOR_MERGED if merged else _NO_TERMINAL)
-    council = NO_TASKS if merged else ask(connection, lambda client: read_council_tasks(client, project, limit=PAGE))
+        exit_with_error(_NO_TERMINAL_ERROR_FOR_MERGED if merged else _NO_TERMINAL_ERROR)
+    council = (
+        NO_TASKS
+        if merged
+        else run_with_cluster(connection, lambda client: read_council_tasks(client, project, limit=TASKS_PER_PAGE))
+    )
     if council.total or (not merged and has_council(connection, project)):
         review_council(connection, project, key, council.tasks)
-        say_status(connection, project)
-        if not ask(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
+        print_project_status(connection, project)
+        if not run_with_cluster(connection, lambda client: Board(client, project).excerpt(each=1)).board.tasks:
             return
-    session = Session(connection, project, key, users_home("review"))
+    session = ReviewSession(connection, project, key, require_user_home("review"))
     if merged:
-        session.go_through_merged()
+        session.review_merged_tasks()
     else:
-        session.go_through()
+        session.review_waiting_tasks()
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
-    """One run of the command. The board is read again for each task, since the agents go on meanwhile."""
+class ReviewSession:
+    """Carries out one run of ``swoosh review``.
 
-    connection: Connection
+    It rereads the board for each task, since the agents keep working meanwhile.
+    """
+
+    connection: CommandConnection
     project: str
     key: Key
     home: Home
 
-    def snapshot(self) -> Snapshot:
-        """The board, with the merge queue and the agents that are present."""
-        return ask(self.connection, lambda client: Board(client, self.project).snapshot())
+    def fetch_snapshot(self) -> FullBoardSnapshot:
+        """Fetch the board, with the merge queue and the agents that are present."""
+        return run_with_cluster(self.connection, lambda client: Board(client, self.project).snapshot())
 
-    def read(self) -> Seen:
-        """The board."""
-        return self.snapshot().board
+    def fetch_board(self) -> BoardSnapshot:
+        """Fetch the current board."""
+        return self.fetch_snapshot().board
 
-    def go_through(self) -> None:
-        """Offer each task that the user can decide on once, and then list the needs that are left."""
+    def review_waiting_tasks(self) -> None:
+        """Offer each task that the user can decide on once, and then list everything else that needs the user."""
         offered: set[Hashable] = set()
         while True:
-            source = current_source(self.home, self.project, self.snapshot(), now_ms())
-            tasks, needs = source.board.tasks, Needs(source)
-            waiting = _waiting(source.board, needs, self.key.principal)
-            new = [name for name in waiting if _occasion(name, tasks[name]) not in offered]
+            source = build_view_source(self.home, self.project, self.fetch_snapshot(), now_ms())
+            tasks, needs = source.board.tasks, BoardNeeds(source)
+            waiting = _list_waiting_tasks(source.board, needs, self.key.principal)
+            new = [name for name in waiting if _build_prompt_key(name, tasks[name]) not in offered]
             if not new:
                 break
-            offered.add(_occasion(new[0], tasks[new[0]]))
-            self._offer(new[0], needs.of(new[0]), source, more=len(new) - 1)
+            offered.add(_build_prompt_key(new[0], tasks[new[0]]))
+            self._offer_task(new[0], needs.find_task_need(new[0]), source, more=len(new) - 1)
         if waiting:
-            say(f"You have skipped {', '.join(waiting)}.")
-        say("\n".join(["Needs you:", *need_lines(need_entries(needs, source))]) if needs else "Nothing waits for you.")
-        has_merges = source.board.count_in(TaskState.MERGED) or source.board.totals.removed
-        if has_merges and (merged := self._result(source.snapshot).tasks):
-            say(f"To go through the {counted(len(merged), 'merged task')} that your branch lacks: {REVIEW_COMMAND}")
+            print_message(f"You have skipped {', '.join(waiting)}.")
+        print_message(
+            "\n".join(["Needs you:", *format_need_entries(build_need_entries(needs, source))])
+            if needs
+            else "Nothing waits for you."
+        )
+        has_merges = source.board.count_in_states(TaskState.MERGED) or source.board.totals.removed
+        if has_merges and (merged := self._compute_untaken_result(source.snapshot).tasks):
+            print_message(
+                f"To go through the {format_count_with_noun(len(merged), 'merged task')} that your branch lacks: "
+                f"{REVIEW_MERGED_COMMAND}"
+            )
 
-    def go_through_merged(self) -> None:
+    def review_merged_tasks(self) -> None:
         """Offer each merged task that the user has not taken, and then say how to take them."""
-        result, has_asked = self._result(self.snapshot()), False
+        result, has_asked = self._compute_untaken_result(self.fetch_snapshot()), False
         for number, name in enumerate(result.tasks, 1):
-            rules, tasks = self.read()
-            click.secho(f"\n{name}: {one_line(tasks[name].title)} ({number} of {len(result.tasks)})", bold=True)
+            rules, tasks = self.fetch_board()
+            click.secho(f"\n{name}: {to_one_line(tasks[name].title)} ({number} of {len(result.tasks)})", bold=True)
             if tasks[name].state != TaskState.MERGED:
-                say(f"It was opened again, and is {tasks[name].state} now.")
+                print_message(f"It was opened again, and is {tasks[name].state} now.")
                 continue
             if tasks[name].removed:
-                say(f"Only its commits are left after the retention period. To read them: {diff_command(name)}")
+                print_message(
+                    f"Only its commits are left after the retention period. To read them: {format_diff_command(name)}"
+                )
                 continue
-            if note := revert_note(name, tasks):
-                say(f"{note}.")
-            has_asked |= self._keep_or_change(TaskWork(self.home, rules, name, tasks[name]))
+            if note := describe_revert_status(name, tasks):
+                print_message(f"{note}.")
+            has_asked |= self._review_merged_task(TaskCommitReader(self.home, rules, name, tasks[name]))
         if not result.tasks:
-            say("Your branch has all merged work.")
+            print_message("Your branch has all merged work.")
         elif result.command:
             when = "Once `swoosh up` has merged what you have asked for, take" if has_asked else "Take"
-            say(f"{when} the work with: {result.command}")
+            print_message(f"{when} the work with: {result.command}")
 
-    def _result(self, snapshot: Snapshot) -> Result:
+    def _compute_untaken_result(self, snapshot: FullBoardSnapshot) -> UntakenWorkSummary:
         try:
-            return result_of(snapshot.board, run(read_outstanding_work(self.home, snapshot.board, snapshot.queue)))
+            return summarize_untaken_work(
+                snapshot.board, run_async_command(read_outstanding_work(self.home, snapshot.board, snapshot.queue))
+            )
         except (RepositoryError, OSError) as error:
-            say(f"All merged work counts as not taken, since git could not tell: {error}")
-            return result_of(snapshot.board, None)
+            print_message(f"All merged work counts as not taken, since git could not tell: {error}")
+            return summarize_untaken_work(snapshot.board, None)
 
-    def _keep_or_change(self, work: TaskWork) -> bool:
-        """Returns whether the user has asked for a revert or a follow-up."""
-        _show(work)
+    def _review_merged_task(self, work: TaskCommitReader) -> bool:
+        """Show a merged task, and let the user keep or change it.
+
+        Return whether they requested a revert or a follow-up.
+        """
+        _show_submission(work)
         while True:
-            match choose(work.name, Choice.KEEP, Choice.REVERT, Choice.FOLLOW_UP, Choice.DIFF, Choice.QUIT):
-                case Choice.KEEP:
+            match prompt_for_choice(
+                work.name,
+                PromptChoice.KEEP,
+                PromptChoice.REVERT,
+                PromptChoice.FOLLOW_UP,
+                PromptChoice.DIFF,
+                PromptChoice.QUIT,
+            ):
+                case PromptChoice.KEEP:
                     return False
-                case Choice.REVERT:
-                    if self._revert(work.name, click.prompt("Why (optional)", default="", show_default=False)):
+                case PromptChoice.REVERT:
+                    if self._try_revert_task(work.name, click.prompt("Why (optional)", default="", show_default=False)):
                         return True
-                case Choice.FOLLOW_UP:
+                case PromptChoice.FOLLOW_UP:
                     text = click.prompt("What should be done", default="", show_default=False)
-                    if text and self._perform(FollowUp(work.name, text)):
+                    if text and self._perform_and_report(AddFollowUpTask(work.name, text)):
                         return True
                 case _:
-                    _show(work)
+                    _show_submission(work)
 
-    def _revert(self, name: str, reason: str) -> bool:
+    def _try_revert_task(self, name: str, reason: str) -> bool:
         async def go(client: Client) -> bool:
             try:
-                reverted = await revert_task(self.home, Board(client, self.project), SystemClock(), name, reason, say)
+                reverted = await revert_task(
+                    self.home, Board(client, self.project), SystemClock(), name, reason, print_message
+                )
             except (ValueError, RepositoryError) as error:
-                say(str(error))
+                print_message(str(error))
                 return False
-            say(reverted.message)
+            print_message(reverted.message)
             return True
 
-        return ask_with_git(self.connection, go, self.key)
+        return run_with_cluster_and_git(self.connection, go, self.key)
 
-    def _offer(self, name: str, need: Need | None, source: Source, more: int) -> None:
+    def _offer_task(self, name: str, need: Need | None, source: BoardViewSource, more: int) -> None:
         task, optional = source.board.tasks[name], "" if need else "an agent will review it; "
-        click.secho(f"\n{name}: {one_line(task.title)} ({optional}{more} more waiting)", bold=True)
-        match source.status(name):
+        click.secho(f"\n{name}: {to_one_line(task.title)} ({optional}{more} more waiting)", bold=True)
+        match source.get_task_status(name):
             case PlanProposed():
-                self.review_plan(name, task, Choice.SKIP, Choice.QUIT)
+                self.review_plan(name, task, PromptChoice.SKIP, PromptChoice.QUIT)
             case InReview():
-                self._judge(TaskWork(self.home, source.board.rules, name, task))
-            case Asking() | Asked():
-                self.answer(name, task)
+                self._review_submission(TaskCommitReader(self.home, source.board.rules, name, task))
+            case RunningAgentAsks() | EndedWithQuestion():
+                self.prompt_for_answer(name, task)
             case _:
                 assert need, "only work in review is offered without a need"
                 click.echo(need.sentence)
-                self._retry_or_drop(name, task)
+                self._prompt_retry_or_drop(name, task)
 
-    def _retry_or_drop(self, name: str, task: BoardTask) -> None:
-        while (choice := choose(name, Choice.RETRY, Choice.DROP, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
-            action: Action
-            if choice == Choice.RETRY:
-                action = Retry(name, click.prompt("A hint for the agent (optional)", default="", show_default=False))
-            elif dependents := ask_about_dependents(name, self.read()):
-                action = Drop(name, dependents=dependents)
+    def _prompt_retry_or_drop(self, name: str, task: BoardTask) -> None:
+        while (
+            choice := prompt_for_choice(
+                name, PromptChoice.RETRY, PromptChoice.DROP, PromptChoice.SKIP, PromptChoice.QUIT
+            )
+        ) != PromptChoice.SKIP:
+            action: BoardAction
+            if choice == PromptChoice.RETRY:
+                action = RetryTaskAction(
+                    name, click.prompt("A hint for the agent (optional)", default="", show_default=False)
+                )
+            elif dependents := ask_about_dependents(name, self.fetch_board()):
+                action = DropTaskAction(name, dependents=dependents)
             else:
                 continue
-            if _occasion(name, self.read().tasks[name]) != _occasion(name, task):  # both steps also undo newer work
-                say(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
+            if _build_prompt_key(name, self.fetch_board().tasks[name]) != _build_prompt_key(
+                name, task
+            ):  # both steps also undo newer work
+                print_message(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
                 return
-            if self._perform(action):
+            if self._perform_and_report(action):
                 return
 
-    def review_plan(self, name: str, task: BoardTask, *ways_out: Choice) -> bool:
-        """Let the user decide on the proposal for a goal. Returns whether they have."""
-        return PlanReview(self.home, name, task, self.read, self._perform).decide(*ways_out)
+    def review_plan(self, name: str, task: BoardTask, *ways_out: PromptChoice) -> bool:
+        """Let the user decide on the proposal for a goal. Return whether they have decided."""
+        return PlanReview(self.home, name, task, self.fetch_board, self._perform_and_report).prompt_for_verdict(
+            *ways_out
+        )
 
-    def _judge(self, work: TaskWork) -> None:
+    def _review_submission(self, work: TaskCommitReader) -> None:
         task = work.task
-        change = _show(work) if task.commit else None
+        change = _show_submission(work) if task.commit else None
         if change is None:
-            click.echo(_introduction(task))
-        reviews = earlier_reviews(task, task.commit, self.key.principal) if change else []
+            click.echo(_format_submission_header(task))
+        reviews = list_earlier_reviews(task, task.commit, self.key.principal) if change else []
         choices = [
-            *[Choice.APPROVE] * bool(change or not task.commit),
-            *[Choice.ALLOW_PUSH] * task.is_withheld,
-            Choice.REJECT,
-            *[Choice.DIFF] * bool(task.commit),
-            *[Choice.NEW] * bool(reviews),
+            *[PromptChoice.APPROVE] * bool(change or not task.commit),
+            *[PromptChoice.ALLOW_PUSH] * task.is_withheld,
+            PromptChoice.REJECT,
+            *[PromptChoice.DIFF] * bool(task.commit),
+            *[PromptChoice.NEW] * bool(reviews),
         ]
         draft = None
-        while (choice := choose(work.name, *choices, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
-            if choice == Choice.APPROVE:
-                self._perform(Approve(work.name, task.commit or task.evidence))
+        while (
+            choice := prompt_for_choice(work.name, *choices, PromptChoice.SKIP, PromptChoice.QUIT)
+        ) != PromptChoice.SKIP:
+            if choice == PromptChoice.APPROVE:
+                self._perform_and_report(ApproveSubmission(work.name, task.commit or task.evidence))
                 return
-            if choice == Choice.ALLOW_PUSH:
-                self._perform(AllowPush(work.name, task.commit))
+            if choice == PromptChoice.ALLOW_PUSH:
+                self._perform_and_report(AllowPush(work.name, task.commit))
                 return
-            if choice == Choice.REJECT:
+            if choice == PromptChoice.REJECT:
                 draft = self._request_changes(work, change, draft)
                 if draft is None:
                     return
             else:
-                _show(work, reviews[0].commit if choice == Choice.NEW else None)
+                _show_submission(work, reviews[0].commit if choice == PromptChoice.NEW else None)
 
-    def _request_changes(self, work: TaskWork, change: Change | None, draft: str | None) -> str | None:
-        """Let the user write a rejection, and send it. Returns what they have written if it was not sent."""
-        reply = run(_reply_to(work, change)) if change else Reply([])
-        draft = draft or reply.blank
+    def _request_changes(self, work: TaskCommitReader, change: TaskDiff | None, draft: str | None) -> str | None:
+        """Let the user write a rejection, and send it. Return their draft if it was not sent."""
+        reply = run_async_command(_build_reply_template(work, change)) if change else EditorReview([])
+        draft = draft or reply.initial_text
         while True:
             try:
-                draft = edited(draft)
+                draft = edit_in_git_editor(draft)
             except OSError as error:
-                say(str(error))
+                print_message(str(error))
                 return draft
-            reason, comments = reply.read(draft)
+            reason, comments = reply.parse_edited_text(draft)
             if not reason and not comments:
-                say("You have written nothing, so no verdict was given.")
+                print_message("You have written nothing, so no verdict was given.")
                 return draft
-            click.echo(legible("\n".join(filter(None, [reason, *map(_comment_line, comments)]))))
-            choice = choose("Request these changes?", Choice.SEND, Choice.EDIT, Choice.BACK)
+            click.echo(replace_unprintable("\n".join(filter(None, [reason, *map(_format_line_comment, comments)]))))
+            choice = prompt_for_choice(
+                "Request these changes?", PromptChoice.SEND, PromptChoice.EDIT, PromptChoice.BACK
+            )
             shown = work.task.commit or work.task.evidence
-            if choice == Choice.SEND and self._perform(Reject.of(work.name, shown, reason, comments)):
+            if choice == PromptChoice.SEND and self._perform_and_report(
+                RejectSubmission.from_line_comments(work.name, shown, reason, comments)
+            ):
                 return None
-            if choice != Choice.EDIT:
+            if choice != PromptChoice.EDIT:
                 return draft
 
-    def answer(self, name: str, task: BoardTask) -> None:
-        """Let the user answer what the agent of a task asks."""
-        click.echo(legible("\n".join(_question(task))))
-        while choose(name, Choice.ANSWER, Choice.SKIP, Choice.QUIT) == Choice.ANSWER:
+    def prompt_for_answer(self, name: str, task: BoardTask) -> None:
+        """Let the user answer the question of a task's agent."""
+        click.echo(replace_unprintable("\n".join(_format_question(task))))
+        while prompt_for_choice(name, PromptChoice.ANSWER, PromptChoice.SKIP, PromptChoice.QUIT) == PromptChoice.ANSWER:
             typed = click.prompt("Your answer", default="", show_default=False).strip()
-            if typed and self._perform(answer_to(name, task, typed)):
+            if typed and self._perform_and_report(build_answer_action(name, task, typed)):
                 return
 
-    def _perform(self, action: Action) -> bool:
-        """Tell the user how an action went, and return whether it was carried out."""
+    def _perform_and_report(self, action: BoardAction) -> bool:
+        """Perform an action, tell the user the outcome, and return whether it succeeded."""
         try:
-            say(perform(self.connection, self.project, self.key, action).message)
+            print_message(perform_action(self.connection, self.project, self.key, action).message)
         except ActionError as error:
-            is_unknown = isinstance(error, NotAccepted) and isinstance(error.outcome, Unknown)
-            say(f"That {'may not have been' if is_unknown else 'was not'} recorded: {error}")
+            is_unknown = isinstance(error, ActionNotAccepted) and isinstance(error.outcome, Unknown)
+            print_message(f"That {'may not have been' if is_unknown else 'was not'} recorded: {error}")
             return False
         return True
 
 
-def _waiting(board: Seen, needs: Needs, user: str) -> list[str]:
-    """The tasks with a need of their own, and then the work that agents would review. Not what the user has judged."""
-    in_review = board.in_state(TaskState.DONE)
+def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeeds, user: str) -> list[str]:
+    """List the tasks that need the user, and then the work that agents would review.
+
+    Leave out work that the user has judged.
+    """
+    in_review = board.list_in_states(TaskState.DONE)
     judged = {name for name in in_review if user in board.tasks[name].verdicts}
     urgent = [need.task for need in needs if need.task and need.actions and not need.subject]
     return [name for name in dict.fromkeys([*urgent, *in_review]) if name not in judged]
 
 
-def _occasion(name: str, task: BoardTask) -> Hashable:
-    """Tells a task's questions, submissions and failures apart."""
+def _build_prompt_key(name: str, task: BoardTask) -> Hashable:
+    """Return a key that distinguishes a task's successive questions, submissions and failures."""
     return name, task.claims, task.state, task.open_request.number if task.open_request else 0
 
 
-def _show(work: TaskWork, since: str | None = None) -> Change | None:
-    """Show the task and its submission in the pager. Returns None if the submission cannot be read."""
+def _show_submission(work: TaskCommitReader, since: str | None = None) -> TaskDiff | None:
+    """Show the task and its submission in the pager. Return None if the submission cannot be read."""
     try:
-        change = run(read_change(work, since))
+        change = run_async_command(read_task_diff(work, since))
     except (RepositoryError, OSError) as error:
-        say(f"The work cannot be shown: {error}")
+        print_message(f"The work cannot be shown: {error}")
         return None
-    colour = wants_colour()
-    head = "\n".join([_introduction(work.task), *change.notices, "", summary(change.files, colour=colour)])
-    show_paged(f"{head}\n{for_terminal(change.patch, colour=colour)}")
+    colour = should_colour_diff()
+    head = "\n".join(
+        [_format_submission_header(work.task), *change.notices, "", format_diffstat(change.files, colour=colour)]
+    )
+    print_paged(f"{head}\n{format_patch_for_terminal(change.patch, colour=colour)}")
     return change
 
 
-def _introduction(task: BoardTask) -> str:
-    result = f"commit {task.commit[:SHORT]}" if task.commit else one_line(task.evidence)
+def _format_submission_header(task: BoardTask) -> str:
+    result = f"commit {task.commit[:SHORT_COMMIT_DIGITS]}" if task.commit else to_one_line(task.evidence)
     lines = [
         *([task.text.strip(), ""] if task.text.strip() else []),
-        f"Submitted by {one_line(task.agent)}: {result}",
+        f"Submitted by {to_one_line(task.agent)}: {result}",
         *([f"Its note: {task.note}"] if task.note else []),
-        *(f"Needs your approval: {one_line(each)}" for each in task.holds or () if task.state == TaskState.DONE),
-        *([f"Not pushed: {unpushed}"] if (unpushed := waiting_text(task)) else []),
+        *(f"Needs your approval: {to_one_line(each)}" for each in task.holds or () if task.state == TaskState.DONE),
+        *([f"Not pushed: {unpushed}"] if (unpushed := explain_awaited_push(task)) else []),
         *([f"Acceptance command: {task.acceptance}"] if task.acceptance else []),
-        *evidence_lines(task),
+        *format_submission_evidence(task),
     ]
     for last in [each for each in task.past_verdicts or () if each.verdict == "reject"][-1:]:
-        lines += [f"Changes requested on {last.commit[:SHORT]}: {last.reason}", *map(_comment_line, last.comments)]
-    return legible("\n".join(lines))
+        lines += [
+            f"Changes requested on {last.commit[:SHORT_COMMIT_DIGITS]}: {last.reason}",
+            *map(_format_line_comment, last.comments),
+        ]
+    return replace_unprintable("\n".join(lines))
 
 
-def _question(task: BoardTask) -> Iterator[str]:
-    if isinstance(asked := awaited_input(task), Asked):
+def _format_question(task: BoardTask) -> Iterator[str]:
+    if isinstance(asked := derive_awaiting_input_status(task), EndedWithQuestion):
         yield f"An agent asks: {asked.question}"
     if (request := task.open_request) is None:
         return
-    yield f"{one_line(task.agent)} waits for your answer: {request.text}"
+    yield f"{to_one_line(task.agent)} waits for your answer: {request.text}"
     yield from filter(None, [request.detail])
-    yield from (f"  {one_line(each.id)}: {one_line(each.label)}" for each in request.choices)
+    yield from (f"  {to_one_line(each.id)}: {to_one_line(each.label)}" for each in request.choices)
 
 
-def _comment_line(comment: LineComment) -> str:
+def _format_line_comment(comment: LineComment) -> str:
     line = f":{'-' * comment.removed}{comment.line}" if comment.line else ""
-    return f"  {one_line(comment.file)}{line}: {one_line(comment.text)}"
+    return f"  {to_one_line(comment.file)}{line}: {to_one_line(comment.text)}"
 
 
-async def _reply_to(work: TaskWork, change: Change) -> Reply:
-    with isolated(work.home, change.comparison.commit) as git:
-        return await Reply.to(git, change.files)
+async def _build_reply_template(work: TaskCommitReader, change: TaskDiff) -> EditorReview:
+    with open_isolated_repository(work.home, change.comparison.commit) as git:
+        return await EditorReview.from_changed_files(git, change.files)

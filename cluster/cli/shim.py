@@ -1,4 +1,6 @@
-"""``swoosh shim``: a reverse proxy for callers that do not send keys, clocks and windows, and cannot be changed."""
+"""Implements ``swoosh shim``, a reverse proxy for callers that send no keys, clocks and windows, and cannot be
+changed.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import asyncio
 import click
 
 from cluster.cli.connection import endpoint_option
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 
 
 @click.command(epilog="Example: swoosh shim --endpoint http://127.0.0.1:8101")
@@ -33,7 +35,7 @@ def shim(listen: str, endpoints: tuple[str, ...], timeout: float) -> None:
     Event streams and WebSockets are answered with 501. /shim/health shows the proxy's own health.
     """
     from cluster import config
-    from cluster.http.legacy_proxy import serve
+    from cluster.http.legacy_proxy import run_shim_proxy
     from cluster.runtime.clock import SystemClock
     from swoosh.client.retry import Policy
 
@@ -41,6 +43,6 @@ def shim(listen: str, endpoints: tuple[str, ...], timeout: float) -> None:
         raise click.BadParameter(f"--listen {listen}: expected HOST:PORT")
     policy = Policy(budget=timeout, attempt=min(5.0, timeout / 2))
     try:
-        asyncio.run(serve(*config.parse_address(listen), endpoints, policy, SystemClock(), say))
+        asyncio.run(run_shim_proxy(*config.parse_address(listen), endpoints, policy, SystemClock(), print_message))
     except OSError as error:
-        fail(f"cannot listen on {listen}: {error.strerror or error}")
+        exit_with_error(f"cannot listen on {listen}: {error.strerror or error}")

@@ -1,4 +1,4 @@
-"""``swoosh simulate``: small servers that replace outside systems, to try a cluster without them.
+"""Implements ``swoosh simulate``, which runs small servers in place of outside systems, to try a cluster without them.
 
 They are the programs in ``cluster/standins``, and those of plugins. The first three can also be started as
 ``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swoosh-agent-sim``.
@@ -22,5 +22,5 @@ def simulate() -> None:
 simulate.add_command(kaching.main, "kaching")
 simulate.add_command(backbeat.main, "backbeat")
 simulate.add_command(agent.main, "agent")
-for _plugin in plugins.packages():
+for _plugin in plugins.import_plugin_packages():
     simulate.add_command(import_module(f"{_plugin.__name__}.simulated").main)

@@ -1,13 +1,13 @@
-"""A cluster of one node, configured only by the variables of v1.0.0: what `swoosh serve` runs without a configuration
-file.
+"""Sets up the one-node cluster that `swoosh serve` runs without a configuration file, from the variables of v1.0.0.
 
-    SWOOSH_WAL_DIR/group-of-one/          the result of `swoosh init --nodes 1`: one node and its store, keys, a license
-    SWOOSH_WAL_DIR/group-of-one.making/   the same while the first start creates it
-    SWOOSH_SNAPSHOT_DIR/                  its snapshots, and `group-of-one.id`, the cluster they belong to
+* ``SWOOSH_WAL_DIR/group-of-one/`` holds the result of `swoosh init --nodes 1`: one node and its store, keys and a
+  license.
+* ``SWOOSH_WAL_DIR/group-of-one.making/`` holds the same while the first start creates it.
+* ``SWOOSH_SNAPSHOT_DIR/`` holds its snapshots, and `group-of-one.id`, which names the cluster that they belong to.
 
-It is created once, at the first start, when both directories are empty. A lost store is never created again: if
-anything else is found there, the node does not start, and leaves it untouched. The directory gets its final name in one
-step, so an interrupted first start leaves nothing in use.
+The node is created once, at the first start, when both directories are empty. A lost store is never created again: if
+the directories contain anything else, the node does not start, and leaves it untouched. The directory gets its final
+name atomically, so an interrupted first start leaves nothing in use.
 """
 
 from __future__ import annotations
@@ -18,99 +18,102 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster import config
-from cluster.cli.init import WINDOWS, Plan, create, window_settings
-from cluster.config import Address, Config, SingleNode
+from cluster.cli.init import DEFAULT_WINDOWS, Plan, create, parse_window_settings
+from cluster.config import Address, NodeConfig, SingleNodeOptions
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 from cluster.storage.kv import sync_directory, sync_file
 
-HOME = "group-of-one"
-MAKING = "group-of-one.making"
-MARK = "group-of-one.id"
-_NODE = "node-1"
-_OF_THE_DISK = frozenset({"lost+found"})
+CLUSTER_FOLDER_NAME = "group-of-one"
+DRAFT_FOLDER_NAME = "group-of-one.making"
+CLUSTER_ID_FILE_NAME = "group-of-one.id"
+_NODE_NAME = "node-1"
+_FILE_SYSTEM_ENTRIES = frozenset({"lost+found"})
 
 
-class NotMade(Exception):
-    """The node does not exist here, but it may have existed before. The text says what was found."""
+class SingleNodeNotCreated(Exception):
+    """Signals that the node does not exist here, but may have existed before. The message says what was found."""
 
 
-class _OfOne(Plan):
-    """The peer port can be any free one, since there are no other members."""
+class _SingleNodePlan(Plan):
+    """Describes a one-node cluster. Its peer port can be any free port, since there are no other members."""
 
     def addresses(self) -> dict[str, tuple[Address, Address]]:
         return {node: (http, (http[0], 0)) for node, (http, _) in super().addresses().items()}
 
 
-def settings(clock: Clock, entropy: Entropy) -> Config:
-    """The configuration of the single node. At the first start, the node is created.
+def load_or_create_config(clock: Clock, entropy: Entropy) -> NodeConfig:
+    """Return the configuration of the single node, creating the node at the first start.
 
     Raises:
-        Misconfigured: variables are missing or not valid.
-        NotMade: the node does not exist but other files do, or it cannot be written.
+        Misconfigured: Variables are missing or not valid.
+        SingleNodeNotCreated: The node does not exist but other files do, or it cannot be written.
     """
-    asked = config.single_node()
-    home = asked.data / HOME
+    asked = config.read_single_node_options()
+    home = asked.data / CLUSTER_FOLDER_NAME
     try:
         made_now = not home.exists()
         if made_now:
             _check_first_start(asked)
-            _make(asked, clock, entropy)
-        found = config.load_single_node(home / _NODE / "swoosh.toml", asked)
-        _mark(asked, found.cluster_id)
+            _create_single_node(asked, clock, entropy)
+        found = config.load_single_node_config(home / _NODE_NAME / "swoosh.toml", asked)
+        _write_cluster_id_file(asked, found.cluster_id)
     except OSError as error:
-        raise NotMade(f"the single node cannot be created: {error}") from None
-    return replace(found, notices=(*found.notices, *_notices(asked, home, found, made_now=made_now)))
+        raise SingleNodeNotCreated(f"the single node cannot be created: {error}") from None
+    return replace(found, notices=(*found.notices, *_iter_startup_notices(asked, home, found, made_now=made_now)))
 
 
-def _notices(asked: SingleNode, home: Path, found: Config, *, made_now: bool) -> Iterator[str]:
+def _iter_startup_notices(asked: SingleNodeOptions, home: Path, found: NodeConfig, *, made_now: bool) -> Iterator[str]:
     made = "made now" if made_now else "as it was made"
     yield (
         f"a cluster of one node, {made} in {home}: its data is only on this disk; keys are in {home / 'keys'}; "
         "for three nodes, see docs/members.md#grow-a-single-node"
     )
-    if asked.insecure and not found.genesis().insecure:
+    if asked.insecure and not found.load_genesis().insecure:
         yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this cluster was made without it, and takes signed proposals only"
 
 
-def _check_first_start(asked: SingleNode) -> None:
+def _check_first_start(asked: SingleNodeOptions) -> None:
     """Check that the directories contain nothing that a node may have left behind.
 
     Raises:
-        NotMade: they do.
-        OSError: a directory cannot be read.
+        SingleNodeNotCreated: They contain such a file.
+        OSError: A directory cannot be read.
     """
-    known = {asked.data / MAKING, asked.data, asked.snapshots}
-    found = [entry for place in (asked.data, asked.snapshots) for entry in _entries(place)]
-    strange = [entry for entry in found if entry not in known and entry.name not in _OF_THE_DISK]
+    known = {asked.data / DRAFT_FOLDER_NAME, asked.data, asked.snapshots}
+    found = [entry for place in (asked.data, asked.snapshots) for entry in _list_directory_entries(place)]
+    strange = [entry for entry in found if entry not in known and entry.name not in _FILE_SYSTEM_ENTRIES]
     if strange:
-        raise NotMade(
-            f"{asked.data / HOME} is not there, but {strange[0]} is. If a node ran here, its store is lost: bring the "
+        raise SingleNodeNotCreated(
+            f"{asked.data / CLUSTER_FOLDER_NAME} is not there, but {strange[0]} is. If a node ran here, "
+            "its store is lost: bring the "
             "volume back, or keep what is left and give two empty directories. If this is the directory of a node that "
             "swoosh init made, give its --config"
         )
 
 
-def _entries(directory: Path) -> list[Path]:
+def _list_directory_entries(directory: Path) -> list[Path]:
     return sorted(directory.iterdir()) if directory.exists() else []
 
 
-def _make(asked: SingleNode, clock: Clock, entropy: Entropy) -> None:
+def _create_single_node(asked: SingleNodeOptions, clock: Clock, entropy: Entropy) -> None:
     """Create the node as `swoosh init --nodes 1` does."""
-    making = asked.data / MAKING
+    making = asked.data / DRAFT_FOLDER_NAME
     if making.exists():  # left by an interrupted first start, and never used
         shutil.rmtree(making)
-    plan = _OfOne(1, base_port=asked.listen[1] - 1, settings=window_settings(WINDOWS), insecure=asked.insecure)
+    plan = _SingleNodePlan(
+        1, base_port=asked.listen[1] - 1, settings=parse_window_settings(DEFAULT_WINDOWS), insecure=asked.insecure
+    )
     create(making, plan, clock, entropy)
-    making.rename(asked.data / HOME)
+    making.rename(asked.data / CLUSTER_FOLDER_NAME)
     sync_directory(asked.data)
 
 
-def _mark(asked: SingleNode, cluster_id: str) -> None:
+def _write_cluster_id_file(asked: SingleNodeOptions, cluster_id: str) -> None:
     """Write the cluster id next to the snapshots. If the data directory is ever empty at a start, this file shows that
     a store was lost.
     """
-    mark = asked.snapshots / MARK
+    mark = asked.snapshots / CLUSTER_ID_FILE_NAME
     if not mark.exists():
         asked.snapshots.mkdir(parents=True, exist_ok=True)
         mark.write_text(cluster_id + "\n", encoding="utf-8")

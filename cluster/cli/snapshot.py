@@ -1,7 +1,7 @@
-"""``swoosh snapshot``: takes snapshots, writes them to backup files, and shows what there is.
+"""Implements ``swoosh snapshot``, which takes snapshots, writes them to backup files, and lists them.
 
 A node keeps its newest snapshots in its own data directory (``snapshots/<index>``). A backup is one of them in a file
-(cluster/storage/backup.py). ``swoosh init --from-snapshot`` makes a new cluster from it; no node ever goes back to one.
+(cluster/storage/backup.py). ``swoosh init --from-snapshot`` makes a new cluster from it. No node ever goes back to one.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ import aiohttp
 import click
 import msgspec
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.formatting import short
-from cluster.cli.inspect import survey
-from cluster.cli.messages import fail, progress, say
-from cluster.cli.options import FILE, not_offered
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.formatting import shorten_hash
+from cluster.cli.inspect import survey_endpoints
+from cluster.cli.messages import exit_with_error, print_message, show_transfer_progress
+from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import key_option
 from cluster.runtime.clock import SystemClock
@@ -29,19 +29,22 @@ from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_NAME, MIN_INTERVAL_SECONDS, read_manifest
 from swoosh.client import Client, Key, answers
-from swoosh.client.transport import Lost, NotSent, Upstream, heard
-from swoosh.errors import Corrupt
+from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, build_http_reply
+from swoosh.errors import CorruptDataError
 
-ASK_SECONDS = 0.5
-SNAPSHOT_SECONDS = 10 * MIN_INTERVAL_SECONDS
-"""How long it waits for the node's next snapshot. A slow disk, or a copy to another file system, takes a while."""
-ANSWER_SECONDS = 600.0
-"""The node reads every new file once before it sends the first byte."""
-PIECE_BYTES = 1 << 20
-COLUMNS = ("NODE", "INDEX", "TERM", "HLC", "CLUSTER-HASH")
+POLL_INTERVAL_SECONDS = 0.5
+SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
+"""The command waits this long for the node's next snapshot.
 
-Listing = dict[str, Any]
-"""One node's answer to ``GET /snapshots``."""
+A slow disk, or a copy to another file system, takes a while.
+"""
+DOWNLOAD_IDLE_TIMEOUT_SECONDS = 600.0
+"""This is long because the node reads every new file once before it sends the first byte."""
+DOWNLOAD_CHUNK_BYTES = 1 << 20
+SNAPSHOT_COLUMNS = ("NODE", "INDEX", "TERM", "HLC", "CLUSTER-HASH")
+
+SnapshotListing = dict[str, Any]
+"""Holds one node's response to ``GET /snapshots``."""
 
 
 @click.group()
@@ -56,8 +59,8 @@ def snapshot() -> None:
 )
 @key_option("An admin's key")
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the snapshot is complete.")
-@connected
-def save(connection: Connection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
+@connection_options
+def save(connection: CommandConnection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
     """Take a snapshot, and with FILE, save it as a backup.
 
     The snapshot is taken on the node at the first endpoint. If FILE is a directory, the backup in it is named after the
@@ -69,113 +72,124 @@ def save(connection: Connection, file: str | None, keep: int | None, key: Key, w
     if file is None:
         if keep:
             raise click.UsageError("--keep needs a directory for the backups, such as backups/")
-        listing = connection.ask(lambda client: _save(connection, client, wait=wait), key)
-        _show(connection, listing, [listing])
+        listing = connection.run_with_client(lambda client: _request_snapshot(connection, client, wait=wait), key)
+        _print_listings(connection, listing, [listing])
         return
     place = Path(file)
     if file.endswith("/"):
-        with in_one_line():
+        with exit_on_storage_error():
             place.mkdir(mode=0o700, parents=True, exist_ok=True)
     if keep and not place.is_dir():
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
-    written = run(_back_up(connection, key, place))
+    written = run_async_command(_save_backup(connection, key, place))
     contents = backup.read_contents(written)
     if keep:
         for old in backup.prune_backups(place, contents.cluster_id, keep):
-            say(f"removed {old}")
-    print_json(contents) if connection.as_json else _print_backup(written, contents)
+            print_message(f"removed {old}")
+    print_json(contents) if connection.is_json_output else _print_backup(written, contents)
 
 
-async def _save(connection: Connection, client: Client, *, wait: bool = True) -> Listing:
-    """Order a snapshot. Returns what the node has, with ``wait`` once the new one is complete."""
+async def _request_snapshot(connection: CommandConnection, client: Client, *, wait: bool = True) -> SnapshotListing:
+    """Request a snapshot, and return the node's list of snapshots.
+
+    With ``wait``, return only once the new one is complete.
+    """
     endpoint, clock = connection.endpoints[0], SystemClock()
-    deadline = clock.monotonic() + max(SNAPSHOT_SECONDS, connection.timeout)
-    found = await survey([endpoint], connection.timeout)
+    deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
+    found = await survey_endpoints([endpoint], connection.timeout)
     if not found.reports:
-        fail("; ".join(found.silent.values()))
+        exit_with_error("; ".join(found.silent.values()))
     [(node, report)] = found.reports.items()
     wanted = report["consensus"]["last_applied"]
     await client.order("snapshot", node, endpoint)
     if wait:
-        say("Waiting for a snapshot; there is at most one a minute.")
+        print_message("Waiting for a snapshot; there is at most one a minute.")
     while True:
-        listing = await _list(connection, endpoint)
+        listing = await _fetch_snapshot_listing(connection, endpoint)
         if not wait or any(each["lastAppliedIndex"] >= wanted for each in listing["snapshots"]):
             return listing
         if clock.monotonic() >= deadline:
-            fail(f"{node} accepted the request but has no snapshot at index {wanted} yet; see swoosh snapshot list")
-        await clock.sleep(ASK_SECONDS)
+            exit_with_error(
+                f"{node} accepted the request but has no snapshot at index {wanted} yet; see swoosh snapshot list"
+            )
+        await clock.sleep(POLL_INTERVAL_SECONDS)
 
 
-async def _back_up(connection: Connection, key: Key, file: Path) -> Path:
-    """Order a snapshot, and write it to a file while it arrives. Returns where it is."""
+async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> Path:
+    """Request a snapshot, and stream it to a file. Return the file's path."""
     if file.is_file():
-        fail(f"{file} exists, and is not overwritten")
-    async with connection.client(key) as client:
-        listing = await _save(connection, client)
+        exit_with_error(f"{file} exists, and is not overwritten")
+    async with connection.create_client(key) as client:
+        listing = await _request_snapshot(connection, client)
         if file.is_dir():
             cluster_id = (await client.health())["cluster_id"]
             file = backup.backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
             if file.exists():
-                say("Nothing has changed since the last backup.")
+                print_message("Nothing has changed since the last backup.")
                 return file
         order = await client.signed_order("backup", listing["node"])
-    await fetch(connection.endpoints[0].rstrip("/") + "/admin/backup", order, file)
+    await download_backup(connection.endpoints[0].rstrip("/") + "/admin/backup", order, file)
     return file
 
 
-async def fetch(url: str, order: bytes, file: Path) -> None:
-    """Write the newest snapshot of a node to a new file, as a signed order for it allows."""
-    upstream = Upstream()
+async def download_backup(url: str, order: bytes, file: Path) -> None:
+    """Download a node's newest snapshot to a new file, authorized by the signed ``order``."""
+    upstream = ProxyUpstream()
     try:
-        answer = await upstream.open("POST", url, [("Content-Type", "application/json")], order, idle=ANSWER_SECONDS)
+        answer = await upstream.open(
+            "POST", url, [("Content-Type", "application/json")], order, idle=DOWNLOAD_IDLE_TIMEOUT_SECONDS
+        )
         async with answer:
             if answer.status != HTTPStatus.OK:
-                answers.read(heard(answer, await answer.read()), dict[str, Any])  # raises what the node refused
+                answers.parse_read_response(
+                    build_http_reply(answer, await answer.read()), dict[str, Any]
+                )  # raises what the node refused
             with (
-                in_one_line(),
+                exit_on_storage_error(),
                 backup.open_for_writing(file) as archive,
-                progress(file.name, answer.content_length) as advance,
+                show_transfer_progress(file.name, answer.content_length) as advance,
             ):
-                async for piece in answer.content.iter_chunked(PIECE_BYTES):
+                async for piece in answer.content.iter_chunked(DOWNLOAD_CHUNK_BYTES):
                     archive.write(piece)
                     advance(len(piece))
-    except (NotSent, Lost, aiohttp.ClientError, TimeoutError) as error:
-        fail(f"the backup did not arrive whole, and nothing was written: {error or type(error).__name__}")
+    except (RequestNotSent, ResponseLost, aiohttp.ClientError, TimeoutError) as error:
+        exit_with_error(f"the backup did not arrive whole, and nothing was written: {error or type(error).__name__}")
     finally:
         await upstream.close()
 
 
 @snapshot.command(epilog="Example: swoosh snapshot inspect backup.snap")
-@click.argument("file", type=FILE)
+@click.argument("file", type=EXISTING_FILE)
 @output_option
 def inspect(file: Path, output: str) -> None:
     """Check the backup in FILE, and show what it contains.
 
     It reads the whole file, and verifies every checksum.
     """
-    with in_one_line():
+    with exit_on_storage_error():
         contents = backup.verify_backup(file)
     print_json(contents) if output == "json" else _print_backup(file, contents)
 
 
 @snapshot.command(name="list", epilog="Example: swoosh snapshot list my-cluster/node-1")
 @click.argument("directory", required=False, type=click.Path(exists=True, path_type=Path))
-@connected
-def list_snapshots(connection: Connection, directory: Path | None) -> None:
+@connection_options
+def list_snapshots(connection: CommandConnection, directory: Path | None) -> None:
     """List snapshots or backups.
 
     Without DIRECTORY, it lists the snapshots on the node at each endpoint. With DIRECTORY, it lists the snapshots and
     backups in it. You can also name a single backup.
     """
     if directory is not None:
-        listings = list(_found_at(directory))
+        listings = list(_read_listings_at(directory))
     else:
-        listings = [run(_list(connection, endpoint)) for endpoint in connection.endpoints]
-    _show(connection, listings, listings)
+        listings = [
+            run_async_command(_fetch_snapshot_listing(connection, endpoint)) for endpoint in connection.endpoints
+        ]
+    _print_listings(connection, listings, listings)
 
 
-not_offered(
+add_unsupported_command(
     snapshot,
     "restore",
     "Not offered; run it to see how to restore instead. ¶ A node that was restored to an earlier state would "
@@ -187,14 +201,14 @@ not_offered(
 )
 
 
-async def _list(connection: Connection, endpoint: str) -> Listing:
-    async with replace(connection, endpoints=(endpoint,)).client() as client:
-        listing: Listing = await client.get("/snapshots")
+async def _fetch_snapshot_listing(connection: CommandConnection, endpoint: str) -> SnapshotListing:
+    async with replace(connection, endpoints=(endpoint,)).create_client() as client:
+        listing: SnapshotListing = await client.get("/snapshots")
         return listing
 
 
-def _found_at(path: Path) -> Iterator[Listing]:
-    """What is at ``path``: the snapshots in a directory together, and each backup by itself."""
+def _read_listings_at(path: Path) -> Iterator[SnapshotListing]:
+    """Yield one listing for each backup at ``path``, and one for all snapshots if it is a directory."""
     inside = [path, *sorted(path.iterdir())] if path.is_dir() else [path]
     found = []
     for each in inside:
@@ -203,8 +217,8 @@ def _found_at(path: Path) -> Iterator[Listing]:
                 found.append(msgspec.to_builtins(read_manifest(each)))
             elif each.is_file():
                 yield {"node": str(each), "snapshots": [msgspec.to_builtins(backup.read_contents(each).offer.manifest)]}
-        except (Corrupt, OSError) as error:
-            say(str(error) if each.is_file() else f"{each}: {error}")
+        except (CorruptDataError, OSError) as error:
+            print_message(str(error) if each.is_file() else f"{each}: {error}")
     if path.is_dir():
         yield {"node": str(path), "snapshots": sorted(found, key=lambda each: int(each["lastAppliedIndex"]))}
 
@@ -224,16 +238,16 @@ def _print_backup(file: Path, contents: BackupContents) -> None:
     print_table(("BACKUP", str(file)), rows.items())
 
 
-def _show(connection: Connection, document: Any, listings: list[Listing]) -> None:
+def _print_listings(connection: CommandConnection, document: Any, listings: list[SnapshotListing]) -> None:
     rows = [
         (
             listing["node"],
             each["lastAppliedIndex"],
             each["term"],
             each["lastAppliedHLC"],
-            short(each["cluster_hash"]),
+            shorten_hash(each["cluster_hash"]),
         )
         for listing in listings
         for each in listing["snapshots"]
     ]
-    connection.show(document, COLUMNS, rows)
+    connection.show(document, SNAPSHOT_COLUMNS, rows)

@@ -1,4 +1,6 @@
-"""The commands that steer the agents: those of ``swoosh task``, and ``swoosh pause`` and ``swoosh resume``."""
+"""Implements the commands that steer the agents: those of ``swoosh task``, and ``swoosh pause`` and ``swoosh
+resume``.
+"""
 
 from __future__ import annotations
 
@@ -7,35 +9,35 @@ from typing import Any
 
 import click
 
-from cluster.agents.actions.messages import Message, answer_to
+from cluster.agents.actions.messages import MessageAgent, build_answer_action
 from cluster.agents.actions.project import PauseAgents, ResumeAgents
 from cluster.agents.actions.tasks import (
-    DROP_REASON,
-    RELEASE_REASON,
-    RETRY_REASON,
-    STOP_REASON,
-    Dependents,
-    Drop,
-    Edit,
-    Release,
-    Retry,
-    Stop,
+    DEFAULT_DROP_REASON,
+    DEFAULT_RELEASE_REASON,
+    DEFAULT_RETRY_REASON,
+    DEFAULT_STOP_REASON,
+    DependentsHandling,
+    DropTaskAction,
+    ModifyTask,
+    ReleaseTaskAction,
+    RetryTaskAction,
+    StopTaskAction,
 )
-from cluster.agents.policy.tasks.dropping import all_waiting_for
-from cluster.agents.policy.text import listed, one_line
-from cluster.cli.acting import act, find_task
-from cluster.cli.board import ask, task_argument, your_key
-from cluster.cli.choices import Choice, choose, is_interactive
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import fail, say
-from cluster.cli.options import Command
+from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
+from cluster.agents.policy.text import format_name_list, to_one_line
+from cluster.cli.acting import find_task_or_exit, perform_action_or_exit
+from cluster.cli.board import run_with_cluster, task_argument, user_key_option
+from cluster.cli.choices import PromptChoice, is_interactive, prompt_for_choice
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import CommandFunction
 from cluster.cli.project_options import project_option
 from swoosh import limits
 from swoosh.client import Board, Key
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
 
-WITHOUT_HINTS = "leave out --priority, --label, --file and --acceptance"
+OMIT_HINT_OPTIONS_ADVICE = "leave out --priority, --label, --file and --acceptance"
 
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
@@ -47,9 +49,9 @@ WITHOUT_HINTS = "leave out --priority, --label, --file and --acceptance"
     help="Give this answer to the agents of all tasks. `swoosh task answers` lists such answers.",
 )
 @project_option
-@your_key
-@connected
-def answer(connection: Connection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
+@user_key_option
+@connection_options
+def answer(connection: CommandConnection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
     """Answer an agent's question, or its request for a permission.
 
     If the agent is still running, it goes on with your answer. If it offers choices, give the id or the label of one;
@@ -57,17 +59,17 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str,
     """
     if not text.strip():
         raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
-    action = answer_to(task, find_task(connection, project, task), text, for_all=for_all)
-    say(act(connection, project, key, action).message)
+    action = build_answer_action(task, find_task_or_exit(connection, project, task), text, for_all=for_all)
+    print_message(perform_action_or_exit(connection, project, key, action).message)
 
 
 @click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
 @task_argument
 @click.argument("text")
 @project_option
-@your_key
-@connected
-def message(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+@user_key_option
+@connection_options
+def message(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
     """Send a message to the agent that works on a task.
 
     The agent gets it at once if its program allows that, and otherwise in a further run in the same workspace, before
@@ -75,95 +77,104 @@ def message(connection: Connection, project: str, key: Key, task: str, text: str
     """
     if not text.strip():
         raise click.UsageError("the message is empty")
-    say(
-        act(connection, project, key, Message(task, text), until_upgraded="release the task, and edit its text").message
+    print_message(
+        perform_action_or_exit(
+            connection, project, key, MessageAgent(task, text), until_upgraded="release the task, and edit its text"
+        ).message
     )
 
 
 @click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
 @task_argument
-@click.argument("reason", default=STOP_REASON)
+@click.argument("reason", default=DEFAULT_STOP_REASON)
 @project_option
-@your_key
-@connected
-def stop(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+@user_key_option
+@connection_options
+def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Stop the work on a task until you retry it.
 
     Its agent saves what it has written, and the task loses no try. No agent takes it until `swoosh task retry`. To let
     the next agent take it at once, use `swoosh task release` instead.
     """
     instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
-    act(connection, project, key, Stop(task, reason), until_upgraded=instead)
-    say(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
+    perform_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
+    print_message(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
 
 
 @click.command(epilog="Example: swoosh task release parser")
 @task_argument
-@click.argument("reason", default=RELEASE_REASON)
+@click.argument("reason", default=DEFAULT_RELEASE_REASON)
 @project_option
-@your_key
-@connected
-def release(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+@user_key_option
+@connection_options
+def release(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Take a task away from the agent that works on it.
 
     The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
     """
-    say(act(connection, project, key, Release(task, reason)).message)
+    print_message(perform_action_or_exit(connection, project, key, ReleaseTaskAction(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
 @task_argument
-@click.argument("reason", default=RETRY_REASON)
+@click.argument("reason", default=DEFAULT_RETRY_REASON)
 @project_option
-@your_key
-@connected
-def retry(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+@user_key_option
+@connection_options
+def retry(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Open a stuck or finished task again.
 
     Its next attempt gets the reason as a hint. A task that has spent its budget gets a new one.
     """
-    say(act(connection, project, key, Retry(task, reason)).message)
+    print_message(perform_action_or_exit(connection, project, key, RetryTaskAction(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task drop parser")
 @task_argument
-@click.argument("reason", default=DROP_REASON)
+@click.argument("reason", default=DEFAULT_DROP_REASON)
 @click.option(
     "--dependents",
-    type=click.Choice([each.value for each in Dependents]),
+    type=click.Choice([each.value for each in DependentsHandling]),
     help="What happens to the tasks that wait for it: they continue without its work, stop until you retry them, or "
     "are dropped too. Default: ask in a terminal, and otherwise continue.",
 )
 @project_option
-@your_key
-@connected
-def drop(connection: Connection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
+@user_key_option
+@connection_options
+def drop(connection: CommandConnection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
     """Drop a task that is no longer wanted.
 
     If other tasks wait for it, this names them. `swoosh task retry` brings a dropped task back.
     """
-    if dependents is None and is_interactive() and not connection.as_json:
-        board = ask(connection, lambda client: Board(client, project).read())
-        dependents = ask_about_dependents(task, board) or fail(f"{task} was not dropped")
-    action = Drop(task, reason, Dependents(dependents or Dependents.CONTINUE))
-    say(
-        act(
+    if dependents is None and is_interactive() and not connection.is_json_output:
+        board = run_with_cluster(connection, lambda client: Board(client, project).read())
+        dependents = ask_about_dependents(task, board) or exit_with_error(f"{task} was not dropped")
+    action = DropTaskAction(task, reason, DependentsHandling(dependents or DependentsHandling.CONTINUE))
+    print_message(
+        perform_action_or_exit(
             connection, project, key, action, until_upgraded="drop the tasks after it too, and retry them later"
         ).message
     )
 
 
-def ask_about_dependents(task: str, board: Seen) -> Dependents | None:
-    """What the user wants for the tasks that wait for one that they drop. None if they would rather keep it."""
-    if not (waiting := all_waiting_for(task, board.tasks)):
-        return Dependents.CONTINUE
-    say(f"These tasks come after {task}, and may need its work: {listed(waiting)}.")
-    offered = {Choice.STOP_THEM: Dependents.STOP, Choice.DROP_THEM: Dependents.DROP, Choice.GO_ON: Dependents.CONTINUE}
-    return offered.get(choose("What should happen to them?", *offered, Choice.BACK))
+def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentsHandling | None:
+    """Ask the user what should happen to the tasks that wait for one that they drop.
+
+    Return None if they would rather keep it.
+    """
+    if not (waiting := list_all_waiting_dependents(task, board.tasks)):
+        return DependentsHandling.CONTINUE
+    print_message(f"These tasks come after {task}, and may need its work: {format_name_list(waiting)}.")
+    offered = {
+        PromptChoice.STOP_THEM: DependentsHandling.STOP,
+        PromptChoice.DROP_THEM: DependentsHandling.DROP,
+        PromptChoice.GO_ON: DependentsHandling.CONTINUE,
+    }
+    return offered.get(prompt_for_choice("What should happen to them?", *offered, PromptChoice.BACK))
 
 
-def hint_options(command: Command) -> Command:
-    """The options that say when a task should begin, which agent should take it, and when it is done."""
+def hint_options(command: CommandFunction) -> CommandFunction:
+    """Add the options that say when a task should begin, which agent should take it, and when it is done."""
     for option in (
         click.option(
             "--acceptance",
@@ -193,10 +204,10 @@ def hint_options(command: Command) -> Command:
     return command
 
 
-def hints(
+def collect_hint_fields(
     priority: int | None, labels: tuple[str, ...], files: tuple[str, ...], acceptance: str | None
 ) -> dict[str, Any]:
-    """The members of a task for those ``hint_options`` that are given."""
+    """Convert the given ``hint_options`` to the fields of a task."""
     found: dict[str, Any] = {} if priority is None else {"priority": priority}
     if acceptance is not None:
         found["acceptance"] = acceptance.strip()
@@ -214,10 +225,10 @@ def hints(
 @click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
 @hint_options
 @project_option
-@your_key
-@connected
+@user_key_option
+@connection_options
 def edit(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     key: Key,
     task: str,
@@ -234,27 +245,37 @@ def edit(
     while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
     ones.
     """
-    revision = hints(priority, labels, files, acceptance)
+    revision = collect_hint_fields(priority, labels, files, acceptance)
     if text == "-":
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision
     if uses_editor:
-        title, text = _in_editor(task, find_task(connection, project, task))
+        title, text = _edit_task_in_editor(task, find_task_or_exit(connection, project, task))
     try:
-        say(act(connection, project, key, Edit(task, title, text, **revision), until_upgraded=WITHOUT_HINTS).message)
+        print_message(
+            perform_action_or_exit(
+                connection,
+                project,
+                key,
+                ModifyTask(task, title, text, **revision),
+                until_upgraded=OMIT_HINT_OPTIONS_ADVICE,
+            ).message
+        )
     except click.exceptions.Exit:
         if uses_editor:
-            say(f"This is what you wrote:\n\n{title}\n\n{text}")
+            print_message(f"This is what you wrote:\n\n{title}\n\n{text}")
         raise
 
 
-def _in_editor(name: str, task: BoardTask) -> tuple[str, str]:
-    """The title and the text after the user has edited them. The first line is the title, as in a commit message."""
+def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
+    """Let the user edit a task's title and text, and return both. The first line is the title, as in a commit
+    message.
+    """
     if task.state not in (TaskState.OPEN, TaskState.STUCK):
-        fail(f"task {name} is {task.state}; only an open or stuck task can be edited")
-    written = click.edit(f"{one_line(task.title)}\n\n{task.text}\n", extension=".md")
+        exit_with_error(f"task {name} is {task.state}; only an open or stuck task can be edited")
+    written = click.edit(f"{to_one_line(task.title)}\n\n{task.text}\n", extension=".md")
     if written is None:
-        fail("the file was not saved, so the task was not changed")
+        exit_with_error("the file was not saved, so the task was not changed")
     title, _, text = written.partition("\n")
     return title.strip(), text.strip("\n")
 
@@ -262,26 +283,26 @@ def _in_editor(name: str, task: BoardTask) -> tuple[str, str]:
 @click.command(epilog="Example: swoosh pause --now")
 @click.option("--now", is_flag=True, help="Stop the running attempts too. Their work is saved, and they lose no try.")
 @project_option
-@your_key
-@connected
-def pause(connection: Connection, project: str, key: Key, now: bool) -> None:
+@user_key_option
+@connection_options
+def pause(connection: CommandConnection, project: str, key: Key, now: bool) -> None:
     """Pause all agents: no new attempt begins.
 
     Running attempts finish, unless you give --now. You can still add, answer and review tasks, and accepted work is
     still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it holds the whole project, so that it takes
     no step on any task.
     """
-    done = act(
+    done = perform_action_or_exit(
         connection, project, key, PauseAgents(now), until_upgraded="`swoosh stop` ends the agents of this repository"
     )
-    say(done.message + " `swoosh pause --now` stops them." * (not now) + " `swoosh resume` ends the pause.")
+    print_message(done.message + " `swoosh pause --now` stops them." * (not now) + " `swoosh resume` ends the pause.")
 
 
 @click.command(epilog="Example: swoosh resume")
 @project_option
-@your_key
-@connected
-def resume(connection: Connection, project: str, key: Key) -> None:
+@user_key_option
+@connection_options
+def resume(connection: CommandConnection, project: str, key: Key) -> None:
     """Let the agents go on after `swoosh pause`."""
     instead = "its agents cannot be paused, so there is nothing to resume"
-    say(act(connection, project, key, ResumeAgents(), until_upgraded=instead).message)
+    print_message(perform_action_or_exit(connection, project, key, ResumeAgents(), until_upgraded=instead).message)

@@ -11,20 +11,20 @@ from swoosh.client import Client, ClientError, Outcome, Refused, Unknown
 from swoosh.outcome import Code
 
 
-async def submit(client: Client, transition: str, *, project: str, **content: Any) -> Outcome:
-    """``client.propose``. If the user interrupts it, the outcome is unknown, and is reported with its key."""
+async def submit_proposal(client: Client, transition: str, *, project: str, **content: Any) -> Outcome:
+    """Send a proposal with ``client.propose``. If the user interrupts it, return an unknown outcome with its key."""
     key = content.pop("idem_key", None) or client.new_key(project, transition)
     try:
         outcome = await client.propose(transition, project=project, idem_key=key, **content)
     except asyncio.CancelledError:
         return Unknown(key, "interrupted before the answer came")
     if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_SIGNER:
-        return await _with_cluster(client, outcome)
+        return await _add_cluster_id_to_refusal(client, outcome)
     return outcome
 
 
-async def _with_cluster(client: Client, refused: Refused) -> Refused:
-    """The refusal, and which cluster gave it: the signer may be known to another one."""
+async def _add_cluster_id_to_refusal(client: Client, refused: Refused) -> Refused:
+    """Add the responding cluster's id to a refusal, since the signer may be known to another cluster."""
     try:
         cluster_id = (await client.health())["cluster_id"]
     except ClientError:

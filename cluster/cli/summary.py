@@ -13,27 +13,38 @@ from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
-from cluster.agents.policy.plans.goals import planned_goals
-from cluster.agents.policy.reports.report import RunRecord, counts_of, counts_text, need_entries, unchanged_tasks
-from cluster.agents.policy.status.task_wording import today_text
-from cluster.agents.policy.text import one_line
-from cluster.agents.policy.views.needs import Needs
-from cluster.agents.runner.status import Activity, AgentStatus
-from cluster.cli.messages import plain
+from cluster.agents.policy.plans.goals import find_planned_goals
+from cluster.agents.policy.reports.report import (
+    RunRecord,
+    build_need_entries,
+    count_tasks_by_state,
+    format_state_counts,
+    list_unchanged_tasks,
+)
+from cluster.agents.policy.status.task_wording import describe_todays_usage
+from cluster.agents.policy.text import to_one_line
+from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.runner.status import AgentActivity, AgentStatus
+from cluster.cli.messages import to_plain_text
 from cluster.runtime.clock import SystemClock
 from swoosh.hlc import duration_text
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
-NEEDS_SHOWN = 3
-_COLORS = {Activity.WORKING: "green", Activity.REVIEWING: "cyan", Activity.WAITING: "yellow", Activity.PAUSED: "yellow"}
+MAX_NEEDS_SHOWN = 3
+_ACTIVITY_COLORS = {
+    AgentActivity.WORKING: "green",
+    AgentActivity.REVIEWING: "cyan",
+    AgentActivity.WAITING: "yellow",
+    AgentActivity.PAUSED: "yellow",
+}
 
 
-class Terminal:
-    """Implements ``cluster.agents.local.monitor.Display``. If the summary cannot be drawn, only lines are printed.
+class TerminalDisplay:
+    """Implements ``cluster.agents.local.monitor.RunDisplay``. If the summary cannot be drawn, only lines are printed.
 
     Args:
-        live: draw the summary, provided that standard error is a terminal.
-        leave: gives the terminal back, for ``--detach``.
+        live: Draws the summary, provided that standard error is a terminal.
+        leave: Detaches from the terminal, for ``--detach``.
     """
 
     def __init__(self, *, live: bool, leave: Callable[[Path], None] | None = None) -> None:
@@ -46,16 +57,16 @@ class Terminal:
     def say(self, text: str) -> None:
         with suppress(OSError):  # the terminal was closed, or the reader of a pipe has ended
             if self._live and self._live.is_started:
-                self._live.console.print(plain(text))
+                self._live.console.print(to_plain_text(text))
             elif not self.has_left:
-                print(legible(text), file=sys.stderr, flush=True)
+                print(replace_unprintable(text), file=sys.stderr, flush=True)
 
     def show(self, record: RunRecord, agents: Sequence[AgentStatus], now: float) -> None:
         if self._live is None:
             return
         try:
             now_ms = SystemClock().wall_us() // 1000
-            self._live.update(summary(record, agents, now, self._live.console.height, now_ms))
+            self._live.update(render_live_summary(record, agents, now, self._live.console.height, now_ms))
             self._live.start()
             self._live.refresh()
         except Exception as error:  # the agents matter more than the picture of them
@@ -75,14 +86,17 @@ class Terminal:
                 live.stop()
 
 
-def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int, now_ms: int) -> Group:
-    """Who does what, the numbers of tasks, today's usage, and what needs the user. It takes about half of the height.
+def render_live_summary(
+    record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int, now_ms: int
+) -> Group:
+    """Render the agents' activities, the task counts, today's usage, and the items that need the user, in about half of
+    ``height``.
 
-    ``now`` is a reading of the monotonic clock, and ``now_ms`` of the wall clock.
+    ``now`` is a reading of the monotonic clock, and ``now_ms`` is one of the wall clock.
     """
-    busy_first = sorted(agents, key=lambda each: each.activity not in _COLORS)
-    shown = {each.agent for each in busy_first[: max(2, height // 2 - NEEDS_SHOWN)]}
-    rows = [_cells(each, now) for each in agents if each.agent in shown]
+    busy_first = sorted(agents, key=lambda each: each.activity not in _ACTIVITY_COLORS)
+    shown = {each.agent for each in busy_first[: max(2, height // 2 - MAX_NEEDS_SHOWN)]}
+    rows = [_build_agent_cells(each, now) for each in agents if each.agent in shown]
     widths = [max(row[column].cell_len for row in rows) for column in range(4)] if rows else []
     lines = []
     for row in rows:
@@ -92,16 +106,20 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
     if others := Counter(each.activity for each in busy_first if each.agent not in shown):
         doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
         lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
-    counts = counts_text(counts_of(record.tasks), len(planned_goals(record.board)), len(unchanged_tasks(record.board)))
+    counts = format_state_counts(
+        count_tasks_by_state(record.tasks),
+        len(find_planned_goals(record.board)),
+        len(list_unchanged_tasks(record.board)),
+    )
     lines.append(Text(f"Tasks: {counts}", "bold"))
-    if today := today_text(record.board, record.usage, now_ms):
+    if today := describe_todays_usage(record.board, record.usage, now_ms):
         lines.append(Text(f"Today: {today}"))
     if not record.rules.check:
         lines.append(Text("Work is merged without a check.", "yellow"))
-    source = record.source(now_ms)
-    needs = Needs(source)
-    first = needs.first(NEEDS_SHOWN)
-    lines += [Text(f"Needs you: {next(need_entries([need], source))}", "yellow") for need in first]
+    source = record.build_view_source(now_ms)
+    needs = BoardNeeds(source)
+    first = needs.list_most_urgent(MAX_NEEDS_SHOWN)
+    lines += [Text(f"Needs you: {next(build_need_entries([need], source))}", "yellow") for need in first]
     if first:
         more = f"{len(needs) - len(first)} more, and " if len(needs) > len(first) else ""
         lines.append(Text(f"`swoosh report` shows {more}what to type.", "dim"))
@@ -110,12 +128,12 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
     return Group(Rule(style="dim"), *lines)
 
 
-def _cells(status: AgentStatus, now: float) -> list[Text]:
+def _build_agent_cells(status: AgentStatus, now: float) -> list[Text]:
     took = duration_text(max(1_000, int((now - status.since) * 1000)))
     return [
-        Text(one_line(status.agent)),
-        Text(status.activity.value, _COLORS.get(status.activity, "dim")),
+        Text(to_one_line(status.agent)),
+        Text(status.activity.value, _ACTIVITY_COLORS.get(status.activity, "dim")),
         Text(took),
-        Text(one_line(status.task or "")[:30], "bold"),
-        Text(one_line(status.detail)),
+        Text(to_one_line(status.task or "")[:30], "bold"),
+        Text(to_one_line(status.detail)),
     ]

@@ -1,4 +1,4 @@
-"""``swoosh take``: puts merged work onto the user's branch. ``cluster.agents.take`` does the work."""
+"""Implements ``swoosh take``, which puts merged work onto the user's branch. ``cluster.agents.take`` does the work."""
 
 from __future__ import annotations
 
@@ -11,29 +11,29 @@ import click
 
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.local.records import load
-from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.local.records import load_run_record
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.registry import IdentityCache
 from cluster.agents.receipts.writing import certificate_chain
 from cluster.agents.take.destination import CheckoutUnfinished
 from cluster.agents.take.taker import TakeCheckState, TakeOptions, Taker, TakeResult
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.cli.agent import check_timeout_option
-from cluster.cli.board import ask, users_home, your_key
-from cluster.cli.completion import task_ids
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
-from cluster.cli.messages import fail, say
+from cluster.cli.board import require_user_home, run_with_cluster, user_key_option
+from cluster.cli.completion import complete_task_id
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue
 
-_CHECKS = {
+_CHECK_STATE_MESSAGES = {
     TakeCheckState.NOT_NEEDED: "The project has no check.",
     TakeCheckState.PASSED_IN_QUEUE: "The merge queue has checked exactly these files.",
     TakeCheckState.DUE: "The check would run first, since these files were never checked together.",
@@ -43,7 +43,7 @@ _CHECKS = {
 
 
 @click.command(epilog="Example: swoosh take parser docs --branch parser")
-@click.argument("tasks", metavar="[TASK]...", nargs=-1, shell_complete=task_ids)
+@click.argument("tasks", metavar="[TASK]...", nargs=-1, shell_complete=complete_task_id)
 @click.option("-b", "--branch", metavar="NAME", help="Make this new branch from HEAD, and leave your checkout alone.")
 @click.option("-n", "--dry-run", is_flag=True, help="Only list the commits. No hook and no check runs.")
 @click.option("--again", is_flag=True, help="Also take work that you had taken, and have removed or altered since.")
@@ -58,10 +58,10 @@ _CHECKS = {
     help="Limit what hooks, setup and check can access. Default: as given to the last `swoosh up`, or else protect.",
 )
 @project_option
-@your_key
-@connected
+@user_key_option
+@connection_options
 def take(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     key: Key,
     tasks: tuple[str, ...],
@@ -82,51 +82,59 @@ def take(
     """
     if branch is not None and not branch:
         raise click.BadParameter("the name is empty", param_hint="--branch")
-    home = users_home("take")
+    home = require_user_home("take")
     request = TakeOptions(
         tasks, branch, dry_run=dry_run, again=again, signoff=signoff, sign=sign, may_prompt=sys.stdin.isatty(),
         runs_hooks=not no_verify, runs_check=not no_check, check_seconds=check_timeout,
     )  # fmt: skip
 
-    async def read(client: Client) -> tuple[Seen, MergeQueue, tuple[ReceiptIdentity, ...]]:
+    async def read(client: Client) -> tuple[BoardSnapshot, MergeQueue, tuple[ReceiptIdentity, ...]]:
         registry = IdentityCache(client)
         await registry.refresh()
         return *await Board(client, project).read_with_queue(), certificate_chain(key.principal, registry)
 
-    async def go(board: Seen, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
-        mode = await choose(SandboxMode(sandbox) if sandbox else _last_sandbox(home), SandboxMode.PROTECT, say)
+    async def go(board: BoardSnapshot, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
+        mode = await choose_sandbox_mode(
+            SandboxMode(sandbox) if sandbox else _read_last_sandbox_mode(home), SandboxMode.PROTECT, print_message
+        )
         return await Taker(
-            Workspaces(home, SystemClock(), mode), board, queue, signer, key.sign_statement, request, say
+            WorkspaceFactory(home, SystemClock(), mode),
+            board,
+            queue,
+            signer,
+            key.sign_statement,
+            request,
+            print_message,
         ).take()
 
     try:
-        taken = run(go(*ask(connection, read, key)))
+        taken = run_async_command(go(*run_with_cluster(connection, read, key)))
     except CheckoutUnfinished as error:
-        fail(str(error))
+        exit_with_error(str(error))
     except (RepositoryError, OSError, ValueError) as error:
-        fail(f"{error}\nNothing was changed.")
-    if connection.as_json:
+        exit_with_error(f"{error}\nNothing was changed.")
+    if connection.is_json_output:
         print_json(taken)
     else:
-        click.echo("\n".join(_lines(taken, request)))
+        click.echo("\n".join(_format_take_result(taken, request)))
 
 
-def _last_sandbox(home: Home) -> SandboxMode | None:
-    record = load(home)
+def _read_last_sandbox_mode(home: Home) -> SandboxMode | None:
+    record = load_run_record(home)
     mode = dict(pairwise(record.options)).get("--sandbox") if record else None
     return SandboxMode(mode) if mode else None
 
 
-def _lines(taken: TakeResult, request: TakeOptions) -> Iterator[str]:
+def _format_take_result(taken: TakeResult, request: TakeOptions) -> Iterator[str]:
     if not taken.commits:
         yield "There is nothing to take. `swoosh report` shows the work that is not merged yet."
         return
     width = max(len(each.task) for each in taken.commits)
     for each in taken.commits:
-        yield f"{(each.commit or '')[:SHORT]}  {each.task:{width}}  {one_line(each.subject)}"
+        yield f"{(each.commit or '')[:SHORT_COMMIT_DIGITS]}  {each.task:{width}}  {to_one_line(each.subject)}"
     commits = f"{len(taken.commits)} {'signed ' * taken.signed}commit{'s' * (len(taken.commits) > 1)}"
     where = f"the new branch {taken.branch}" if request.branch else taken.branch
-    yield f"\n{'Would add' if request.dry_run else 'Added'} {commits} to {where}. {_CHECKS[taken.check]}"
+    yield f"\n{'Would add' if request.dry_run else 'Added'} {commits} to {where}. {_CHECK_STATE_MESSAGES[taken.check]}"
     if taken.undo and request.branch:
         yield f"To go there: git switch {shlex.quote(taken.branch)}"
     if taken.undo:

@@ -1,4 +1,4 @@
-"""``swoosh task diff``: what the work on a task changes."""
+"""Implements ``swoosh task diff``, which shows the changes made by the work on a task."""
 
 from __future__ import annotations
 
@@ -9,58 +9,66 @@ import click
 
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.text import SHORT
-from cluster.cli.board import ask, home_here, task_argument
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
+from cluster.cli.board import find_current_home, run_with_cluster, task_argument
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import use_known_forge
-from cluster.cli.messages import fail, say
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import project_option
 from swoosh.client import Board
 
 if TYPE_CHECKING:
-    from cluster.agents.changes.comparison import Comparison, TaskWork
+    from cluster.agents.changes.comparison import TaskCommitReader, WorkComparison
     from cluster.agents.changes.files import ChangedFile
 
 
-class Change(NamedTuple):
-    """A comparison, with its files and its exact patch."""
+class TaskDiff(NamedTuple):
+    """Holds a comparison, with its changed files and its exact patch."""
 
-    comparison: Comparison
+    comparison: WorkComparison
     files: list[ChangedFile]
     patch: str
 
     @property
     def notices(self) -> list[str]:
-        """What the reader must know about it."""
-        from cluster.agents.changes.comparison import Work
+        """Return the notes that a reader needs to interpret the diff."""
+        from cluster.agents.changes.comparison import ShownWorkKind
 
         comparison, notices = self.comparison, []
-        if comparison.work == Work.SAVED:
-            notices.append(f"This is unfinished work that an attempt has saved, commit {comparison.commit[:SHORT]}.")
+        if comparison.work == ShownWorkKind.SAVED:
+            notices.append(
+                f"This is unfinished work that an attempt has saved, commit {comparison.commit[:SHORT_COMMIT_DIGITS]}."
+            )
         if comparison.since:
-            notices.append(f"These are the changes since the review of commit {comparison.since[:SHORT]}.")
+            notices.append(
+                f"These are the changes since the review of commit {comparison.since[:SHORT_COMMIT_DIGITS]}."
+            )
         return [*notices, *comparison.notices, *["No file has changed."] * (not self.files)]
 
 
-async def read_change(work: TaskWork, since: str | None = None, *, as_text: bool = False) -> Change:
-    """The latest work on a task.
+async def read_task_diff(work: TaskCommitReader, since: str | None = None, *, as_text: bool = False) -> TaskDiff:
+    """Read the diff of the latest work on a task.
 
     Raises:
-        RepositoryError: there is none, or it cannot be read.
+        RepositoryError: There is no such work, or it cannot be read.
     """
-    return await change_of(work.home, await work.compare(since=since), as_text=as_text)
+    return await read_comparison_diff(work.home, await work.build_comparison(since=since), as_text=as_text)
 
 
-async def change_of(home: Home, comparison: Comparison, *, as_text: bool = False) -> Change:
-    """The files and the patch of a comparison. Raises ``RepositoryError`` if they cannot be read."""
-    from cluster.agents.changes.files import changed_files
-    from cluster.agents.changes.isolated import isolated
-    from cluster.agents.changes.patch import patch
+async def read_comparison_diff(home: Home, comparison: WorkComparison, *, as_text: bool = False) -> TaskDiff:
+    """Read the changed files and the patch of a comparison. Raise ``RepositoryError`` if they cannot be read."""
+    from cluster.agents.changes.files import read_changed_files
+    from cluster.agents.changes.isolated import open_isolated_repository
+    from cluster.agents.changes.patch import read_exact_patch
 
-    with isolated(home, comparison.commit) as git:
-        return Change(comparison, await changed_files(git, comparison), await patch(git, comparison, as_text=as_text))
+    with open_isolated_repository(home, comparison.commit) as git:
+        return TaskDiff(
+            comparison,
+            await read_changed_files(git, comparison),
+            await read_exact_patch(git, comparison, as_text=as_text),
+        )
 
 
 @click.command(epilog="Example: swoosh task diff parser --since-review")
@@ -74,9 +82,9 @@ async def change_of(home: Home, comparison: Comparison, *, as_text: bool = False
 @click.option("--text", "as_text", is_flag=True, help="Show the lines of binary files too.")
 @click.option("--raw", is_flag=True, help="In a pipe, leave invisible characters as they are, for `git apply`.")
 @project_option
-@connected
+@connection_options
 def diff(
-    connection: Connection, project: str, task: str, since_review: bool, stat: bool, as_text: bool, raw: bool
+    connection: CommandConnection, project: str, task: str, since_review: bool, stat: bool, as_text: bool, raw: bool
 ) -> None:
     """Show what the work on a task changes.
 
@@ -85,64 +93,64 @@ def diff(
     git's pager and colours, and in a pipe a plain patch. Escape sequences and other invisible characters are spelled
     out. The JSON output lists the files.
     """
-    from cluster.agents.changes.comparison import TaskWork, earlier_reviews
+    from cluster.agents.changes.comparison import TaskCommitReader, list_earlier_reviews
 
-    home = home_here()
+    home = find_current_home()
     if home is None:
-        fail("`swoosh task diff` needs the project's git repository; run it there")
-    run(use_known_forge(home))
-    board = ask(connection, lambda client: Board(client, project).excerpt(task)).board
+        exit_with_error("`swoosh task diff` needs the project's git repository; run it there")
+    run_async_command(use_known_forge(home))
+    board = run_with_cluster(connection, lambda client: Board(client, project).excerpt(task)).board
     found = board.tasks.get(task)
     if found is None:
-        fail(f"there is no task {task}; `swoosh tasks --all` lists them")
-    reviews = earlier_reviews(found, found.commit, _user(home)) if since_review else []
+        exit_with_error(f"there is no task {task}; `swoosh tasks --all` lists them")
+    reviews = list_earlier_reviews(found, found.commit, _read_user_principal(home)) if since_review else []
     if since_review and not reviews:
-        say(f"No earlier submission of {task} was reviewed, so all changes are shown.")
+        print_message(f"No earlier submission of {task} was reviewed, so all changes are shown.")
     try:
-        work = TaskWork(home, board.rules, task, found)
-        change = run(read_change(work, reviews[0].commit if reviews else None, as_text=as_text))
+        work = TaskCommitReader(home, board.rules, task, found)
+        change = run_async_command(read_task_diff(work, reviews[0].commit if reviews else None, as_text=as_text))
     except (RepositoryError, OSError) as error:
-        fail(str(error))
-    print_change(change, as_json=connection.as_json, stat=stat, raw=raw)
+        exit_with_error(str(error))
+    print_task_diff(change, as_json=connection.is_json_output, stat=stat, raw=raw)
 
 
-def print_change(change: Change, *, as_json: bool, stat: bool = False, raw: bool = False) -> None:
-    """Print a change as the options of `swoosh task diff` say."""
+def print_task_diff(change: TaskDiff, *, as_json: bool, stat: bool = False, raw: bool = False) -> None:
+    """Print a diff according to the options of `swoosh task diff`."""
     for notice in change.notices:
-        say(notice)
+        print_message(notice)
     if as_json:
-        _print_files(change)
+        _print_files_as_json(change)
     else:
-        _print(change, stat=stat, raw=raw)
+        _print_patch_or_stat(change, stat=stat, raw=raw)
 
 
-def _user(home: Home) -> str | None:
-    """The principal of the repository's key, if it has one."""
+def _read_user_principal(home: Home) -> str | None:
+    """Return the principal of the repository's key, if it has one."""
     try:
         return home.key().principal
     except (OSError, ValueError):
         return None
 
 
-def _print(change: Change, *, stat: bool, raw: bool) -> None:
-    from cluster.agents.changes.patch import for_pipe, for_terminal, summary
-    from cluster.cli.pager import show_paged, wants_colour
+def _print_patch_or_stat(change: TaskDiff, *, stat: bool, raw: bool) -> None:
+    from cluster.agents.changes.patch import format_diffstat, format_patch_for_pipe, format_patch_for_terminal
+    from cluster.cli.pager import print_paged, should_colour_diff
 
     if stat:
-        text = summary(change.files, colour=wants_colour())
+        text = format_diffstat(change.files, colour=should_colour_diff())
     elif sys.stdout.isatty():
-        text = for_terminal(change.patch, colour=wants_colour())
+        text = format_patch_for_terminal(change.patch, colour=should_colour_diff())
     else:
-        text = change.patch if raw else for_pipe(change.patch)
+        text = change.patch if raw else format_patch_for_pipe(change.patch)
         if text != change.patch:
-            say("Invisible characters are spelled out, so this patch may not apply; --raw prints it exactly.")
+            print_message("Invisible characters are spelled out, so this patch may not apply; --raw prints it exactly.")
     if text:
-        show_paged(text)
+        print_paged(text)
 
 
-def _print_files(change: Change) -> None:
-    from cluster.agents.changes.listing import listed
+def _print_files_as_json(change: TaskDiff) -> None:
+    from cluster.agents.changes.listing import build_file_json
 
     comparison = change.comparison
     versions = {"commit": comparison.commit, "base": comparison.base, "since": comparison.since}
-    print_json({"work": comparison.work, **versions, "files": [listed(each) for each in change.files]})
+    print_json({"work": comparison.work, **versions, "files": [build_file_json(each) for each in change.files]})

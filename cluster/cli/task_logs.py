@@ -1,4 +1,4 @@
-"""``swoosh task logs``: prints the transcript of an attempt, also while it grows."""
+"""Implements ``swoosh task logs``, which prints the transcript of an attempt, and can follow it as it grows."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ import click
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.cli.board import ask, task_argument, users_home
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import fail, say
+from cluster.cli.board import require_user_home, run_with_cluster, task_argument
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import project_option
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client
-from swoosh.removed_tasks import removal_text
+from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, TaskState
 
-LOOK_SECONDS = 0.2
+POLL_INTERVAL_SECONDS = 0.2
 
 
 @click.command(epilog="Example: swoosh task logs parser --follow")
@@ -36,9 +36,9 @@ LOOK_SECONDS = 0.2
     "--full", is_flag=True, help="Also show the agent's thinking, the whole prompt, and the whole output of tools."
 )
 @project_option
-@connected
+@connection_options
 def logs(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     task: str,
     attempt: int | None,
@@ -53,89 +53,110 @@ def logs(
     """
     from cluster.agents.transcripts import files
 
-    home = users_home("task logs")
-    if not files.is_valid(files.name_of(task, 1, reviewer)):
-        fail("no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews")
-    printer = _Printer(home, task, reviewer, full=full, as_json=connection.as_json)
+    home = require_user_home("task logs")
+    if not files.is_valid_transcript_name(files.build_transcript_name(task, 1, reviewer)):
+        exit_with_error(
+            "no task or reviewer can have this name; `swoosh task show TASK` lists the attempts and reviews"
+        )
+    printer = _TranscriptPrinter(home, task, reviewer, full=full, as_json=connection.is_json_output)
     if home.cluster_file.exists() and project != home.membership().project:
-        fail(f"this repository has no transcripts of the project {project}; run this in that project's repository")
+        exit_with_error(
+            f"this repository has no transcripts of the project {project}; run this in that project's repository"
+        )
     try:
         is_down = not follow and connection.is_stopped
-        if not (is_down and printer.print_new(attempt or files.latest_attempt(printer.logs, task))):
-            ask(connection, lambda client: _print(client, project, printer, attempt, follow=follow))
+        if not (
+            is_down
+            and printer.print_new_entries(attempt or files.find_latest_transcript_attempt(printer.logs_folder, task))
+        ):
+            run_with_cluster(
+                connection, lambda client: _print_transcript(client, project, printer, attempt, follow=follow)
+            )
     except BrokenPipeError:
         raise  # click ends quietly
     except OSError as error:
-        fail(f"the transcript cannot be read: {error}")
-    printer.finish()
+        exit_with_error(f"the transcript cannot be read: {error}")
+    printer.end_open_line()
 
 
-class _Printer:
-    """Prints what is new in a transcript since it last did."""
+class _TranscriptPrinter:
+    """Prints the entries that were added to a transcript since the last call."""
 
     def __init__(self, home: Home, task: str, reviewer: str | None, *, full: bool, as_json: bool) -> None:
-        from cluster.agents.transcripts.text import TranscriptText
+        from cluster.agents.transcripts.text import TranscriptFormatter
 
         self.home, self.task, self.reviewer, self._as_json = home, task, reviewer, as_json
-        self._text, self._version, self._position = TranscriptText(full=full), "", 0
+        self._text, self._version, self._position = TranscriptFormatter(full=full), "", 0
 
     @property
-    def logs(self) -> Path:
+    def logs_folder(self) -> Path:
         return self.home.folder / "logs"
 
-    def print_new(self, attempt: int) -> bool:
-        """Returns whether there is a transcript."""
+    def print_new_entries(self, attempt: int) -> bool:
+        """Print the new entries of this attempt's transcript. Return whether the transcript exists."""
         from cluster.agents.transcripts import files, reader
 
-        with reader.opened(files.path_of(self.logs, files.name_of(self.task, attempt, self.reviewer))) as transcript:
+        with reader.open_transcript(
+            files.get_raw_output_path(self.logs_folder, files.build_transcript_name(self.task, attempt, self.reviewer))
+        ) as transcript:
             if transcript is None:
                 return False
             if transcript.version != self._version:
                 if self._position:
-                    say("The transcript was shortened or begun anew. It is printed from its new beginning.")
+                    print_message("The transcript was shortened or begun anew. It is printed from its new beginning.")
                 self._version, self._position = transcript.version, 0
-            while lines := transcript.after(self._position):
+            while lines := transcript.read_part_after(self._position):
                 entries, self._position = [line.entry for line in lines], lines[-1].end
                 if self._as_json:
                     click.echo(msgspec.json.Encoder().encode_lines(entries), nl=False)
                 else:
-                    click.echo("".join(map(self._text.of, entries)), nl=False)
+                    click.echo("".join(map(self._text.format_entry, entries)), nl=False)
         return True
 
-    def finish(self) -> None:
+    def end_open_line(self) -> None:
         if self._text.is_line_open:
             click.echo()
 
 
-async def _print(client: Client, project: str, printer: _Printer, attempt: int | None, *, follow: bool) -> None:
-    from cluster.agents.transcripts.files import latest_attempt
-    from cluster.agents.transcripts.missing import is_running, why_missing
+async def _print_transcript(
+    client: Client, project: str, printer: _TranscriptPrinter, attempt: int | None, *, follow: bool
+) -> None:
+    from cluster.agents.transcripts.files import find_latest_transcript_attempt
+    from cluster.agents.transcripts.missing import explain_missing_transcript, is_attempt_running
 
     async def read() -> BoardTask:
         found = (await Board(client, project).excerpt(printer.task)).board.tasks.get(printer.task)
-        return found or fail(f"there is no task {printer.task}; `swoosh tasks --all` lists them")
+        return found or exit_with_error(f"there is no task {printer.task}; `swoosh tasks --all` lists them")
 
-    task, said = await read(), ""
+    task, last_reason = await read(), ""
     if task.removed:  # the board no longer knows its attempts
-        is_there = printer.print_new(attempt or latest_attempt(printer.logs, printer.task))
-        return None if is_there else fail(f"{removal_text(printer.task, task)}; no such transcript is left here")
+        is_there = printer.print_new_entries(
+            attempt or find_latest_transcript_attempt(printer.logs_folder, printer.task)
+        )
+        return (
+            None
+            if is_there
+            else exit_with_error(f"{describe_removed_task(printer.task, task)}; no such transcript is left here")
+        )
     waits_for_next = follow and task.state == TaskState.OPEN and not printer.reviewer
     number = attempt or max(task.claims + waits_for_next, 1)
     while True:
-        is_there = number <= task.claims and printer.print_new(number)  # after the board, so that no end is missed
-        why = "" if is_there else why_missing(printer.home, task, number, printer.reviewer)
+        is_there = number <= task.claims and printer.print_new_entries(
+            number
+        )  # after the board, so that no end is missed
+        why = "" if is_there else explain_missing_transcript(printer.home, task, number, printer.reviewer)
         if not follow or not (
-            _is_to_come(task, number, printer.reviewer) or is_running(task, number, printer.reviewer)
+            _may_still_begin(task, number, printer.reviewer) or is_attempt_running(task, number, printer.reviewer)
         ):
-            return fail(why) if why else None
-        if why and why != said:
-            say(f"{why} Waiting; Ctrl-C ends this.")
-        said = why
-        await SystemClock().sleep(LOOK_SECONDS)
+            return exit_with_error(why) if why else None
+        if why and why != last_reason:
+            print_message(f"{why} Waiting; Ctrl-C ends this.")
+        last_reason = why
+        await SystemClock().sleep(POLL_INTERVAL_SECONDS)
         task = await read()
 
 
-def _is_to_come(task: BoardTask, number: int, reviewer: str | None) -> bool:
-    """Whether an attempt or its review may still begin."""
+def _may_still_begin(task: BoardTask, number: int, reviewer: str | None) -> bool:
+    """Return whether an attempt or its review may still begin."""
     is_before_review = reviewer is not None and (task.state, task.claims) == (TaskState.CLAIMED, number)
     return not task.is_finished and (number > task.claims or is_before_review)

@@ -1,4 +1,4 @@
-"""``swoosh tasks`` and ``swoosh task``: what there is to do, and what a person decides about it."""
+"""Implements ``swoosh tasks`` and ``swoosh task``, which list tasks and let a person act on them."""
 
 from __future__ import annotations
 
@@ -11,37 +11,45 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from cluster.agents.actions.tasks import Add, FollowUp
+from cluster.agents.actions.tasks import AddFollowUpTask, AddTask
 from cluster.agents.home import Home
 from cluster.agents.policy.plans import goals
 from cluster.agents.policy.reports import task_list
-from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import check_lines, elapsed, running_check
-from cluster.agents.policy.tasks.revert import first_revert_id
-from cluster.agents.policy.text import one_line
-from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.status.queue_status import format_elapsed_time, format_task_checks, get_running_check
+from cluster.agents.policy.tasks.revert import build_first_revert_id
+from cluster.agents.policy.text import to_one_line
+from cluster.agents.policy.views.source import BoardViewSource
 from cluster.cli import answers, council_tasks, steering, task_diff, task_logs, verdicts
-from cluster.cli.acting import act
-from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
-from cluster.cli.completion import task_ids
-from cluster.cli.connection import Connection, connected
-from cluster.cli.erased import notice_of
-from cluster.cli.messages import fail, plain, say
-from cluster.cli.options import PLAN
+from cluster.cli.acting import perform_action_or_exit
+from cluster.cli.board import (
+    find_current_home,
+    now_ms,
+    require_user_home,
+    run_with_cluster,
+    run_with_cluster_and_git,
+    task_argument,
+    user_key_option,
+)
+from cluster.cli.completion import complete_task_id
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.erased import fetch_erasure_notice
+from cluster.cli.messages import exit_with_error, print_message, to_plain_text
+from cluster.cli.options import EXISTING_PLAN_PATH
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import project_option
 from swoosh.client import Board, Client, Key
-from swoosh.client.task_index import open_in_order
-from swoosh.client.tasks import Excerpt, Snapshot
+from swoosh.client.task_index import list_open_tasks_by_rank
+from swoosh.client.tasks import BoardExcerpt, FullBoardSnapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
 
 
 @click.command(epilog="Example: swoosh tasks --all")
 @project_option
 @click.option("--all", "everything", is_flag=True, help="List every task, including merged and dropped ones.")
-@connected
-def tasks(connection: Connection, project: str, everything: bool) -> None:
+@connection_options
+def tasks(connection: CommandConnection, project: str, everything: bool) -> None:
     """List the tasks, with their state, their agent and what they wait for.
 
     What needs you comes first, then what is under way, then what is open, in the order in which agents take it. On a
@@ -49,19 +57,21 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     after the retention period are only counted. A council's tasks are listed apart, with those of earlier cycles.
     """
 
-    async def read(client: Client) -> Excerpt:
-        if not everything and not connection.as_json:
-            return await Board(client, project).excerpt(each=task_list.FETCHED)
+    async def read(client: Client) -> BoardExcerpt:
+        if not everything and not connection.is_json_output:
+            return await Board(client, project).excerpt(each=task_list.TASKS_FETCHED_PER_STATE)
         seen, queue, usage, pools = await Board(client, project).snapshot()
         kept = (name for name, task in seen.tasks.items() if not task.removed)
-        return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *kept])), queue, usage, pools)
+        return BoardExcerpt(
+            seen, list(dict.fromkeys([*list_open_tasks_by_rank(seen.tasks), *kept])), queue, usage, pools
+        )
 
-    seen, names, queue, usage, pools = ask(connection, read)
-    if not seen.tasks and (erased := connection.ask(lambda client: notice_of(client, project))):
-        say(erased)
-    limit = None if everything or connection.as_json else council_tasks.LISTED
-    council = connection.ask(lambda client: council_tasks.read_council_tasks(client, project, limit=limit))
-    if connection.as_json:
+    seen, names, queue, usage, pools = run_with_cluster(connection, read)
+    if not seen.tasks and (erased := connection.run_with_client(lambda client: fetch_erasure_notice(client, project))):
+        print_message(erased)
+    limit = None if everything or connection.is_json_output else council_tasks.DEFAULT_LISTED_TASKS
+    council = connection.run_with_client(lambda client: council_tasks.read_council_tasks(client, project, limit=limit))
+    if connection.is_json_output:
         kept = {name: task for name, task in seen.tasks.items() if not task.removed}
         of_council = {"council_tasks": council.tasks} if council.tasks else {}
         print_json(
@@ -70,40 +80,48 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
         return
     if council.total or council.removed:
         council_tasks.print_council_tasks(council)
-        council_tasks.say_status(connection, project)
+        council_tasks.print_project_status(connection, project)
         if not seen.tasks:
             return
     elif not seen.tasks and council_tasks.has_council(connection, project):
-        council_tasks.say_status(connection, project)
+        council_tasks.print_project_status(connection, project)
         return
     now, rows = now_ms(), []
-    shown = task_list.in_order(seen, names) if everything else task_list.most_urgent(seen, names)
+    shown = (
+        task_list.sort_tasks_by_urgency(seen, names) if everything else task_list.select_most_urgent_tasks(seen, names)
+    )
     for name in shown:
         task, what = (
             seen.tasks[name],
-            task_wording.summary(name, seen, running_check(queue, now), Workers.of(pools, now)),
+            task_wording.format_task_summary(
+                name, seen, get_running_check(queue, now), PresentWorkers.from_announced_pools(pools, now)
+            ),
         )
-        rows.append((name, task.state, one_line(task.agent), elapsed(now - task.since_ms), what))
+        rows.append((name, task.state, to_one_line(task.agent), format_elapsed_time(now - task.since_ms), what))
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
-    if not everything and (rest := task_list.left_out(seen, shown)):
-        say(rest)
+    if not everything and (rest := task_list.describe_hidden_tasks(seen, shown)):
+        print_message(rest)
     if seen.totals.removed:
-        say(task_wording.removed_text(seen.totals.removed))
-    for line in task_list.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
-        say(line)
+        print_message(task_wording.describe_removed_count(seen.totals.removed))
+    for line in task_list.format_task_list_footer(
+        _build_view_source(connection, project, FullBoardSnapshot(seen, queue, usage, pools), now), shown
+    ):
+        print_message(line)
     if seen.tasks and click.get_current_context().get_parameter_source("project") is ParameterSource.COMMANDLINE:
-        say(f"Commands about these tasks need --project {project}.")
+        print_message(f"Commands about these tasks need --project {project}.")
 
 
-def _source(connection: Connection, project: str, snapshot: Snapshot, now: int) -> Source:
-    """The board, with what `swoosh up` knows about it if it is that of the repository here."""
-    from cluster.agents.local.records import current_source
+def _build_view_source(
+    connection: CommandConnection, project: str, snapshot: FullBoardSnapshot, now: int
+) -> BoardViewSource:
+    """Combine the board with the local records of `swoosh up`, if the board belongs to the current repository."""
+    from cluster.agents.local.records import build_view_source
 
-    home = connection.own_nodes.home if connection.own_nodes else home_here()
+    home = connection.own_nodes.home if connection.own_nodes else find_current_home()
     with suppress(OSError, ValueError):  # the repository belongs to no cluster
         if home and set(home.membership().endpoints) & set(connection.endpoints):
-            return current_source(home, project, snapshot, now)
-    return Source(project, snapshot, now)
+            return build_view_source(home, project, snapshot, now)
+    return BoardViewSource(project, snapshot, now)
 
 
 @click.group()
@@ -114,72 +132,79 @@ def task() -> None:
 @task.command(epilog="Example: swoosh task show parser")
 @task_argument
 @project_option
-@connected
-def show(connection: Connection, project: str, task: str) -> None:
+@connection_options
+def show(connection: CommandConnection, project: str, task: str) -> None:
     """Show a task, with its attempts and checks.
 
     It also says why the task is waiting, and which commands you can use on it.
     """
     from cluster.agents.checks.output_location import describe_output_location
-    from cluster.agents.policy.plans.proposal_text import proposal_text
+    from cluster.agents.policy.plans.proposal_text import format_proposal
     from cluster.agents.runner import prompts
 
-    async def read(client: Client) -> Snapshot:
-        board, revert = Board(client, project), first_revert_id(task)
+    async def read(client: Client) -> FullBoardSnapshot:
+        board, revert = Board(client, project), build_first_revert_id(task)
         seen, _, queue, usage, pools = await board.excerpt(task, revert)
         if revert in seen.tasks:  # more may follow it
             return await board.snapshot()
-        return Snapshot(seen, queue, usage, pools)
+        return FullBoardSnapshot(seen, queue, usage, pools)
 
-    seen, queue, usage, pools = ask(connection, read)
+    seen, queue, usage, pools = run_with_cluster(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         planned = council_tasks.find_council_task(connection, project, task)
         if planned is None:
-            fail(f"there is no task {task}; `swoosh tasks --all` lists them")
-        if connection.as_json:
+            exit_with_error(f"there is no task {task}; `swoosh tasks --all` lists them")
+        if connection.is_json_output:
             print_json(planned)
         else:
-            click.echo(council_tasks.details(planned))
+            click.echo(council_tasks.format_council_task(planned))
         return
-    if connection.as_json:
+    if connection.is_json_output:
         print_json(msgspec.to_builtins(found))
         return
     if found.removed:
-        click.echo(plain("\n".join(task_wording.details(task, seen))))
+        click.echo(to_plain_text("\n".join(task_wording.format_task_details(task, seen))))
         return
-    home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
-    past = [*_attempts(task, found, home), *check_lines(found, lambda check: describe_output_location(home, check))]
-    by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
-    state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
-    details = list(task_wording.details(task, seen, running_check(queue, now), Workers.of(pools, now)))
-    if found.state == TaskState.OPEN and (standstill := task_wording.standstill(seen, usage, now)):
+    home = find_current_home() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
+    past = [
+        *_format_attempts(task, found, home),
+        *format_task_checks(found, lambda check: describe_output_location(home, check)),
+    ]
+    by, now = f" by {to_one_line(found.agent)}" if found.agent else "", now_ms()
+    state = f"{found.state}{by} for {format_elapsed_time(now - found.since_ms)}"
+    details = list(
+        task_wording.format_task_details(
+            task, seen, get_running_check(queue, now), PresentWorkers.from_announced_pools(pools, now)
+        )
+    )
+    if found.state == TaskState.OPEN and (standstill := task_wording.explain_standstill(seen, usage, now)):
         details.insert(0, f"Cause: {standstill}")
-    names = ask(connection, lambda client: Board(client, project).names()) if found.added_by else {}
-    about = [prompts.about(found), *goals.origin_lines(found, names)]
-    if proposal := goals.awaited_proposal(found):
-        about.append(proposal_text(proposal))
-    click.echo(plain("\n".join([*about, *[""] * (len(about) > 1), *past, *[""] * bool(past), state, *details])))
+    names = run_with_cluster(connection, lambda client: Board(client, project).names()) if found.added_by else {}
+    about = [prompts.describe_task_with_history(found), *goals.describe_task_origin(found, names)]
+    if proposal := goals.get_pending_proposal(found):
+        about.append(format_proposal(proposal))
+    click.echo(to_plain_text("\n".join([*about, *[""] * (len(about) > 1), *past, *[""] * bool(past), state, *details])))
 
 
-def _attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
-    """Each attempt that the board remembers, and the one that is running, with their transcripts."""
+def _format_attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
+    """Format each attempt that the board records, and the running one, with the paths of their transcripts."""
     lines = []
     for attempt in task.attempts or ():
-        lines.append(task_wording.attempt_line(attempt))
-        reviewer = f".{one_line(attempt.agent)}" if attempt.role == AttemptRole.REVIEW else ""
+        lines.append(task_wording.format_attempt_line(attempt))
+        reviewer = f".{to_one_line(attempt.agent)}" if attempt.role == AttemptRole.REVIEW else ""
         file_name = f"{name}.{attempt.number}{reviewer}.log"
-        if path := _transcript(home, file_name):
+        if path := _find_transcript(home, file_name):
             lines.append(f"  transcript: {path}")
         elif attempt.transcript:
             lines.append(f"  transcript: .git/swoosh/logs/{file_name} in the repository where the agent ran")
-    if task.state == TaskState.CLAIMED and (path := _transcript(home, f"{name}.{task.claims}.log")):
-        lines += [f"Attempt {task.claims} by {one_line(task.agent)}: running", f"  transcript: {path}"]
+    if task.state == TaskState.CLAIMED and (path := _find_transcript(home, f"{name}.{task.claims}.log")):
+        lines += [f"Attempt {task.claims} by {to_one_line(task.agent)}: running", f"  transcript: {path}"]
     return lines
 
 
-def _transcript(home: Home | None, file_name: str) -> Path | None:
-    """Where a transcript is, if this repository has it."""
+def _find_transcript(home: Home | None, file_name: str) -> Path | None:
+    """Return the path of a transcript, if this repository has it."""
     path = home.folder / "logs" / file_name if home else None
     return path if path and os.path.isfile(path) else None
 
@@ -191,20 +216,23 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
     "--after",
     multiple=True,
     metavar="TASK",
-    shell_complete=task_ids,
+    shell_complete=complete_task_id,
     help="A task that must be merged before this one begins. May be repeated.",
 )
 @click.option("--id", "name", help="The task's id, a short name. Default: made from the title.")
 @click.option(
-    "--from", "path", type=PLAN, help="Add the open items of this plan (a file or a folder) instead of one task."
+    "--from",
+    "path",
+    type=EXISTING_PLAN_PATH,
+    help="Add the open items of this plan (a file or a folder) instead of one task.",
 )
 @click.option("--tag", metavar="NAME", help="With --from, add only this tag of a Task Master file.")
 @steering.hint_options
 @project_option
-@your_key
-@connected
+@user_key_option
+@connection_options
 def add(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     key: Key,
     title: str | None,
@@ -229,61 +257,69 @@ def add(
         raise click.UsageError("--tag chooses a part of a Task Master file; name that with --from, or use --label")
     if acceptance and path:
         raise click.UsageError("an acceptance command is for one task; write it into that task's item in the plan")
-    hints = steering.hints(priority, labels, files, acceptance)
+    hints = steering.collect_hint_fields(priority, labels, files, acceptance)
     if path:
-        added = _add_plan(connection, project, key, path, tag, hints)
-        say(f"Added {', '.join(added)}." if len(added) <= task_wording.MANY else f"Added {len(added)} tasks.")
+        added = _add_tasks_from_plan(connection, project, key, path, tag, hints)
+        print_message(
+            f"Added {', '.join(added)}."
+            if len(added) <= task_wording.LISTED_NEW_TASKS_MAX
+            else f"Added {len(added)} tasks."
+        )
     else:
-        new = Add(title or "", text, after, name or "", **hints)
-        say(act(connection, project, key, new, until_upgraded=steering.WITHOUT_HINTS).message)
+        new = AddTask(title or "", text, after, name or "", **hints)
+        print_message(
+            perform_action_or_exit(
+                connection, project, key, new, until_upgraded=steering.OMIT_HINT_OPTIONS_ADVICE
+            ).message
+        )
 
 
-def _add_plan(
-    connection: Connection, project: str, key: Key, path: Path, tag: str | None, hints: dict[str, Any]
+def _add_tasks_from_plan(
+    connection: CommandConnection, project: str, key: Key, path: Path, tag: str | None, hints: dict[str, Any]
 ) -> list[str]:
-    """Add the open items that the board lacks, each with these hints. Returns their ids."""
-    from cluster.agents.plans.applying import add_items
+    """Add the plan's open items that the board lacks, each with these hints. Return their ids."""
+    from cluster.agents.plans.applying import add_missing_plan_items
     from cluster.agents.plans.reading import read_plan
-    from cluster.agents.policy.plans.summary import how_read
-    from cluster.agents.policy.plans.sync import Change
+    from cluster.agents.policy.plans.summary import describe_parsed_plan
+    from cluster.agents.policy.plans.sync import SyncChangeKind
 
-    home, replace = home_here(), msgspec.structs.replace
+    home, replace = find_current_home(), msgspec.structs.replace
     try:
         plan = read_plan(path, home.top if home else Path.cwd(), tag)
         plan = replace(plan, items=tuple(replace(item, **hints) for item in plan.items))
-        for line in how_read(plan, all_notes=True):
-            say(line)
-        sync = ask(connection, lambda client: add_items(Board(client, project), [plan]), key)
+        for line in describe_parsed_plan(plan, all_notes=True):
+            print_message(line)
+        sync = run_with_cluster(connection, lambda client: add_missing_plan_items(Board(client, project), [plan]), key)
     except ValueError as error:
-        fail(str(error))
+        exit_with_error(str(error))
     for remark in sync.remarks:
-        say(remark)
-    if not sync.changes[Change.ADDED]:
-        fail(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
-    return sync.changes[Change.ADDED]
+        print_message(remark)
+    if not sync.changes[SyncChangeKind.ADDED]:
+        exit_with_error(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
+    return sync.changes[SyncChangeKind.ADDED]
 
 
 @task.command("follow-up", epilog="Example: swoosh task follow-up parser 'Bring back the test for empty files'")
 @task_argument
 @click.argument("text")
 @project_option
-@your_key
-@connected
-def follow_up(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+@user_key_option
+@connection_options
+def follow_up(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
     """Ask for more work on a merged task.
 
     The work stays merged. The agent of a new task gets your text, and the merged task's summary and findings.
     """
-    say(act(connection, project, key, FollowUp(task, text)).message)
+    print_message(perform_action_or_exit(connection, project, key, AddFollowUpTask(task, text)).message)
 
 
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
 @task_argument
 @click.argument("reason", default="")
 @project_option
-@your_key
-@connected
-def revert(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+@user_key_option
+@connection_options
+def revert(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
     """Undo a merged task, through the merge queue.
 
     This adds the task revert-TASK, and submits and approves the revert with your key. It is then checked and merged
@@ -293,12 +329,12 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
     from cluster.agents.revert.request import revert_task
     from cluster.runtime.clock import SystemClock
 
-    home, clock = users_home("task revert"), SystemClock()
-    result = ask_with_git(
-        connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, say), key
+    home, clock = require_user_home("task revert"), SystemClock()
+    result = run_with_cluster_and_git(
+        connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, print_message), key
     )
-    say(result.message)
-    if connection.as_json:
+    print_message(result.message)
+    if connection.is_json_output:
         print_json({"task": task, "revert": result.task, "state": result.state})
 
 

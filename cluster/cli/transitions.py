@@ -1,4 +1,4 @@
-"""``swoosh transitions``: the steps that this version knows, and what each one needs."""
+"""Implements ``swoosh transitions``, which lists this version's transitions and their requirements."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ import click
 import msgspec
 
 from cluster.cli.completion import complete_transition
-from cluster.cli.messages import fail
-from cluster.cli.output import output_option, show
+from cluster.cli.messages import exit_with_error
+from cluster.cli.output import output_option, print_result
 from cluster.config import packaged_chart
 from swoosh import canonical
 from swoosh.catalog import INPUTS
 from swoosh.chart import Transition
 from swoosh.proposal import CLUSTER
-from swoosh.schema import shape
+from swoosh.schema import describe_type_shape
 
 
 @click.command(epilog="Example: swoosh transitions PROJECT_CREATED")
@@ -27,18 +27,23 @@ def transitions(name: str | None, output: str) -> None:
     """List all transitions, or show what NAME needs: inputs, guards and who may sign."""
     chart = packaged_chart()
     if name is None:
-        shown = [about(each) for each in chart.transitions()]
-        show(output, shown, ("TRANSITION", "REGION", "FROM", "SIGNED BY"), (_row(each) for each in shown))
+        shown = [describe_transition(each) for each in chart.transitions()]
+        print_result(
+            output,
+            shown,
+            ("TRANSITION", "REGION", "FROM", "SIGNED BY"),
+            (_build_transition_row(each) for each in shown),
+        )
         return
-    found = chart.project.resolve(name) or chart.cluster.resolve(name)
+    found = chart.project.find_transition(name) or chart.cluster.find_transition(name)
     if found is None:
-        fail(f"there is no transition {name}; `swoosh transitions` lists them")
-    one = about(found) | {"project": CLUSTER if found.name in chart.cluster.transitions else "any other"}
-    show(output, one, ("", found.name), _lines(one))
+        exit_with_error(f"there is no transition {name}; `swoosh transitions` lists them")
+    one = describe_transition(found) | {"project": CLUSTER if found.name in chart.cluster.transitions else "any other"}
+    print_result(output, one, ("", found.name), _iter_detail_rows(one))
 
 
-def about(transition: Transition) -> dict[str, Any]:
-    """What a caller needs to know about a transition."""
+def describe_transition(transition: Transition) -> dict[str, Any]:
+    """Collect the details that a caller needs in order to propose a transition."""
     kind = INPUTS[transition.inputs]
     required = {field.encode_name for field in msgspec.structs.fields(kind) if field.required}
     return {
@@ -51,15 +56,17 @@ def about(transition: Transition) -> dict[str, Any]:
         "time_class": transition.window,
         "guards": transition.guards,
         "about_inputs": " ".join((inspect.getdoc(kind) or "").partition("\n\n")[0].split()),
-        "inputs": {name: {"type": text, "required": name in required} for name, text in shape(kind).items()},
+        "inputs": {
+            name: {"type": text, "required": name in required} for name, text in describe_type_shape(kind).items()
+        },
     }
 
 
-def _row(shown: dict[str, Any]) -> tuple[str, ...]:
+def _build_transition_row(shown: dict[str, Any]) -> tuple[str, ...]:
     return shown["name"], shown["region"], ", ".join(shown["from"]), ", ".join(shown["signed_by"])
 
 
-def _lines(shown: dict[str, Any]) -> Iterator[tuple[str, str]]:
+def _iter_detail_rows(shown: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield "why", shown["why"]
     yield "project", shown["project"]
     yield "from", f"{shown['region']} {', '.join(shown['from'])}"

@@ -1,4 +1,7 @@
-"""``swoosh up``: lets agents work on the tasks of a repository. ``cluster.agents.local`` does the work."""
+"""Implements ``swoosh up``, which lets agents work on the tasks of a repository.
+
+``cluster.agents.local`` does the work.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +16,22 @@ from click.core import ParameterSource
 from msgspec import UNSET, UnsetType
 
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
+from cluster.agents.policy.rules import (
+    ATTEMPT_SECONDS,
+    NOTIFY_URLS_VARIABLE,
+    WORKERS,
+    RuleOptions,
+    is_inside_repository,
+)
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
-from cluster.cli.connection import address
-from cluster.cli.errors import run
+from cluster.cli.connection import parse_endpoint
+from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
-from cluster.cli.messages import fail, plain
-from cluster.cli.options import FILE, FOLDER, PLAN
-from cluster.cli.project_options import KEY_FILE, key_option
-from cluster.cli.questions import confirm, is_user_present
+from cluster.cli.messages import exit_with_error, to_plain_text
+from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, EXISTING_PLAN_PATH
+from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
+from cluster.cli.questions import ask_yes_or_no, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
@@ -31,10 +40,10 @@ from swoosh.client import Invalid, Key
 
 if TYPE_CHECKING:
     from cluster.agents.local.forge_use import ForgeOptions
-    from cluster.agents.local.up import Request
+    from cluster.agents.local.up import UpOptions
     from swoosh.state import Budget
 
-_NEED_AGENT = (
+_OPTIONS_REQUIRING_AGENT = (
     "reviewer",
     "count",
     "labels",
@@ -47,7 +56,9 @@ _NEED_AGENT = (
 )
 
 
-def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | None) -> int | UnsetType | None:
+def _parse_follow_up_limit(
+    _context: click.Context, _option: click.Parameter, value: str | None
+) -> int | UnsetType | None:
     if value is None or value == "any":
         return UNSET if value is None else None
     if not value.isdecimal() or len(value) > 9:
@@ -55,7 +66,7 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
     return int(value)
 
 
-def _ip_address(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
+def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
     try:
         return value and str(ip_address(value))
     except ValueError:
@@ -63,12 +74,12 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 
 
 @click.command(epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude")
-@click.argument("repository", type=FOLDER, default=Path())
+@click.argument("repository", type=EXISTING_FOLDER, default=Path())
 @click.option(
     "--tasks",
     "lists",
     multiple=True,
-    type=PLAN,
+    type=EXISTING_PLAN_PATH,
     help="A file or folder of tasks, such as a Markdown checklist with lines like `- [ ] Do this`. Later edits to "
     "it reach the board. See docs/plans.md for other formats. May be repeated.",
 )
@@ -101,7 +112,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 @click.option(
     "--follow-ups",
     metavar="N",
-    callback=_follow_ups,
+    callback=_parse_follow_up_limit,
     help="How many follow-up tasks agents may add to the board in total, or 'any'. Default: any.",
 )
 @click.option(
@@ -187,9 +198,9 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     "--notify",
     multiple=True,
     metavar="URL",
-    envvar=NOTIFY_VARIABLE,
+    envvar=NOTIFY_URLS_VARIABLE,
     help="Send a notification to this URL when something needs you or all is done, such as ntfys://ntfy.sh/TOPIC. "
-    f"See docs/notifications.md. May be repeated. {NOTIFY_VARIABLE} keeps the URLs out of the command line.",
+    f"See docs/notifications.md. May be repeated. {NOTIFY_URLS_VARIABLE} keeps the URLs out of the command line.",
 )
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option(
@@ -213,7 +224,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 @click.option(
     "--listen",
     metavar="ADDRESS",
-    callback=_ip_address,
+    callback=_parse_ip_address,
     help="Let invited machines reach the nodes at this IP address (see docs/teams.md). It is remembered; '' for none.",
 )
 @click.option(
@@ -224,7 +235,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 @key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
 )
-@click.option("--token-file", type=FILE, help="A file with the token that reads need, for --join.")
+@click.option("--token-file", type=EXISTING_FILE, help="A file with the token that reads need, for --join.")
 @click.option(
     "--project",
     metavar="NAME",
@@ -286,14 +297,14 @@ def up(
     """
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.local.forge_use import ForgeOptions
-    from cluster.agents.local.membership import Join, OwnCluster
-    from cluster.agents.local.teams import Agents
-    from cluster.agents.local.up import Request
+    from cluster.agents.local.membership import JoinOptions, LocalClusterOptions
+    from cluster.agents.local.teams import AgentOptions
+    from cluster.agents.local.up import UpOptions
     from cluster.cli import acting
     from cluster.config.values import is_host_name
 
     context = click.get_current_context()
-    for name in _NEED_AGENT if agent is None else ():
+    for name in _OPTIONS_REQUIRING_AGENT if agent is None else ():
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = next(each.opts[0] for each in context.command.params if each.name == name)
             raise click.UsageError(f"{option} needs --agent, such as --agent claude")
@@ -314,17 +325,21 @@ def up(
         raise click.UsageError(f"--allow-host takes a name without a port, such as pat.example.org, and not {wrong[0]}")
     if join and key is None:
         raise click.UsageError("--join needs --key: a key that the cluster knows as operator and admin")
-    cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port, hosts, listen)
+    cluster: LocalClusterOptions | JoinOptions = LocalClusterOptions(int(nodes) if nodes else None, port, hosts, listen)
     try:
         if join and key:
-            cluster = Join(
-                tuple(map(address, join.replace(",", " ").split())), key, token_file, project, context.meta[KEY_FILE]
+            cluster = JoinOptions(
+                tuple(map(parse_endpoint, join.replace(",", " ").split())),
+                key,
+                token_file,
+                project,
+                context.meta[KEY_FILE_META_KEY],
             )
         testing = EvidenceMode(evidence or EvidenceMode.ON)
         agents = (
             None
             if agent is None
-            else Agents(
+            else AgentOptions(
                 agent,
                 reviewer or agent,
                 count,
@@ -337,52 +352,62 @@ def up(
                 testing,
             )
         )
-        new_goal = None if goal is None else acting.new_goal(goal, auto_accept=yes)
+        new_goal = None if goal is None else acting.build_redacted_goal(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api, stack)
     if dry_run:
-        _dry_run(repository, lists, tag, base, at_forge)
+        _print_dry_run(repository, lists, tag, base, at_forge)
         return
     rules = RuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
     )
     mode = SandboxMode(sandbox) if sandbox else None
-    request = Request(
+    request = UpOptions(
         repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
-        check_seconds=check_timeout, confirm=confirm if is_user_present() else None,
+        check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None,
     )  # fmt: skip
-    _run(request)
+    _run_up_request(request)
 
 
-def _dry_run(repository: Path, plans: tuple[Path, ...], tag: str | None, base: str | None, forge: ForgeOptions) -> None:
-    from cluster.agents.local.dry_run import dry_run, forge_dry_run
+def _print_dry_run(
+    repository: Path, plans: tuple[Path, ...], tag: str | None, base: str | None, forge: ForgeOptions
+) -> None:
+    from cluster.agents.local.dry_run import preview_forge_changes, preview_plan_changes
     from cluster.agents.local.up import EXPECTED_ERRORS
 
     if not (plans or forge.wanted):
         raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks, or try --forge")
     try:
         if forge.wanted:
-            click.echo(plain("\n".join(run(forge_dry_run(repository, base, forge, SystemClock())))))
+            click.echo(
+                to_plain_text(
+                    "\n".join(run_async_command(preview_forge_changes(repository, base, forge, SystemClock())))
+                )
+            )
         if plans:
-            click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock(), tag)))))
+            click.echo(
+                to_plain_text(
+                    "\n".join(run_async_command(preview_plan_changes(repository, plans, base, SystemClock(), tag)))
+                )
+            )
     except EXPECTED_ERRORS as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
-def _run(request: Request) -> None:
+def _run_up_request(request: UpOptions) -> None:
     from cluster.agents.local import background
-    from cluster.agents.local.up import EXPECTED_ERRORS, up
+    from cluster.agents.local.up import EXPECTED_ERRORS, run_swoosh_up
     from cluster.cli.local_cluster import LocalServer
-    from cluster.cli.summary import Terminal
+    from cluster.cli.summary import TerminalDisplay
 
-    leave = background.fork() if request.detached else None
-    terminal = Terminal(live=request.agents is not None and not request.detached, leave=leave)
+    leave = background.fork_to_background() if request.detached else None
+    terminal = TerminalDisplay(live=request.agents is not None and not request.detached, leave=leave)
     try:
-        report = run(up(request, LocalServer(), terminal, SystemClock()))
+        report = run_async_command(run_swoosh_up(request, LocalServer(), terminal, SystemClock()))
     except EXPECTED_ERRORS as error:
-        fail(str(error))
+        exit_with_error(str(error))
     finally:
         terminal.close()
     if report and (request.agents or terminal.has_left):
@@ -390,7 +415,7 @@ def _run(request: Request) -> None:
             click.echo()
             print_report(report)
     elif report and report.error:
-        fail(report.error)
+        exit_with_error(report.error)
     else:
         terminal.say("Stopped. `swoosh up` goes on from here.")
     is_unfinished = request.agents and request.agents.until_done and not (report and report.finished)

@@ -1,6 +1,7 @@
-"""``swoosh upgrade``: whether the next step of an upgrade is safe, and the activation of a new statechart.
+"""Implements ``swoosh upgrade``, which checks whether the next step of an upgrade is safe, and activates a new
+statechart.
 
-Run it from the new version, with the address of every node: each node says for itself which charts it has.
+Run it from the new version, with the address of every node, because each node reports its own charts.
 """
 
 from __future__ import annotations
@@ -9,21 +10,21 @@ from collections.abc import Iterator
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
-from cluster.cli.formatting import short
-from cluster.cli.inspect import Report, Survey, Verdict, survey_cluster
-from cluster.cli.messages import fail, say
-from cluster.cli.propose import Step, signs
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
+from cluster.cli.formatting import shorten_hash
+from cluster.cli.inspect import ClusterHealth, ClusterSurvey, HealthReport, survey_cluster
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.propose import StepToSign, signing_command
 from cluster.config import packaged_chart
 from cluster.http.health import VERSION
 from cluster.runtime.clock import SystemClock
 from swoosh import log_time
-from swoosh.chart import Chart, lost_phases
+from swoosh.chart import Chart, find_removed_phases
 from swoosh.hlc import duration_text
 
-ASK_SECONDS = 1.0
-COLUMNS = ("NODE", "VERSION", "IN FORCE", "HAS THE NEW CHART", "MISSING")
+POLL_INTERVAL_SECONDS = 1.0
+UPGRADE_COLUMNS = ("NODE", "VERSION", "IN FORCE", "HAS THE NEW CHART", "MISSING")
 
 
 @click.group()
@@ -32,62 +33,66 @@ def upgrade() -> None:
 
 
 @upgrade.command(epilog="Example: swoosh upgrade check")
-@connected
-def check(connection: Connection) -> None:
+@connection_options
+def check(connection: CommandConnection) -> None:
     """Show the next step of an upgrade.
 
     Exit 0 if that step is safe, and 1 if something must be fixed first.
     """
-    chart, found = packaged_chart(), run(survey_cluster(connection))
-    obstacles, step = list(_obstacles(found, chart)), next_step(found, chart)
-    having = _having(found, chart)
+    chart, found = packaged_chart(), run_async_command(survey_cluster(connection))
+    obstacles, step = list(_find_upgrade_obstacles(found, chart)), describe_next_upgrade_step(found, chart)
+    having = _list_nodes_with_chart(found, chart)
     rows = (
-        (name, said["version"], short(said["chart_hash"]), name in having, "; ".join(said["missing"]))
+        (name, said["version"], shorten_hash(said["chart_hash"]), name in having, "; ".join(said["missing"]))
         for name, said in sorted(found.reports.items())
     )
     document = {"chart_hash": chart.hash, "supported_by": having, "obstacles": obstacles, "next": step}
-    connection.show(document, COLUMNS, rows, "\n".join([f"Wait: {each}" for each in obstacles] or [f"Next: {step}"]))
+    connection.show(
+        document, UPGRADE_COLUMNS, rows, "\n".join([f"Wait: {each}" for each in obstacles] or [f"Next: {step}"])
+    )
     if obstacles:
         raise click.exceptions.Exit(1)
 
 
-@signs(upgrade, "An admin's key", epilog="Example: swoosh upgrade activate --key admin.pem")
+@signing_command(upgrade, "An admin's key", epilog="Example: swoosh upgrade activate --key admin.pem")
 @click.option(
     "--wait", is_flag=True, help="First wait until every node is ready and has this version, however long that takes."
 )
-def activate(connection: Connection, wait: bool) -> Step:
+def activate(connection: CommandConnection, wait: bool) -> StepToSign:
     """Switch the cluster to this version's statechart.
 
     The statechart is the set of rules by which the nodes judge steps. Run this after every node has been upgraded.
     Afterwards no node can go back to a version that lacks this statechart.
     """
     chart = packaged_chart()
-    found = run(_all_have(connection, chart) if wait else survey_cluster(connection))
-    obstacles = list(_obstacles(found, chart))
+    found = run_async_command(_wait_until_all_have_chart(connection, chart) if wait else survey_cluster(connection))
+    obstacles = list(_find_upgrade_obstacles(found, chart))
     if obstacles:
-        fail("; ".join(obstacles))
-    inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _having(found, chart)}
-    return Step("CHART_ACTIVATED", inputs)
+        exit_with_error("; ".join(obstacles))
+    inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _list_nodes_with_chart(found, chart)}
+    return StepToSign("CHART_ACTIVATED", inputs)
 
 
-async def _all_have(connection: Connection, chart: Chart) -> Survey:
-    """Ask until nothing stands in the way of an activation, and say each new reason to wait."""
-    said, clock = "", SystemClock()
+async def _wait_until_all_have_chart(connection: CommandConnection, chart: Chart) -> ClusterSurvey:
+    """Poll the nodes until nothing prevents the activation, and print each new reason to wait."""
+    last_reasons, clock = "", SystemClock()
     while True:
         found = await survey_cluster(connection)
-        lacking = sorted(found.reports.keys() - set(_having(found, chart)))
-        reasons = "; ".join([*_obstacles(found, chart), *(f"{name} lacks chart {chart.version}" for name in lacking)])
+        lacking = sorted(found.reports.keys() - set(_list_nodes_with_chart(found, chart)))
+        reasons = "; ".join(
+            [*_find_upgrade_obstacles(found, chart), *(f"{name} lacks chart {chart.version}" for name in lacking)]
+        )
         if not reasons:
             return found
-        if reasons != said:
-            say(f"Wait: {reasons}")
-        said = reasons
-        await clock.sleep(ASK_SECONDS)
+        if reasons != last_reasons:
+            print_message(f"Wait: {reasons}")
+        last_reasons = reasons
+        await clock.sleep(POLL_INTERVAL_SECONDS)
 
 
-def next_step(found: Survey, chart: Chart) -> str:
-    """What an operator does next if nothing stands in the way."""
-    having = _having(found, chart)
+def describe_next_upgrade_step(found: ClusterSurvey, chart: Chart) -> str:
+    """Describe the operator's next step, assuming that there is no obstacle."""
+    having = _list_nodes_with_chart(found, chart)
     lacking = [name for name, said in sorted(found.reports.items()) if said["version"] != VERSION or name not in having]
     if lacking:
         return f"install this version on {lacking[0]} and restart it ({len(lacking)} of {len(found.reports)} lack it)"
@@ -98,9 +103,9 @@ def next_step(found: Survey, chart: Chart) -> str:
     return "nothing: every node has this version, and its statechart is active"
 
 
-def _obstacles(found: Survey, chart: Chart) -> Iterator[str]:
-    """What makes it unsafe to stop another node or to activate the chart."""
-    if found.verdict is Verdict.DIVERGED:
+def _find_upgrade_obstacles(found: ClusterSurvey, chart: Chart) -> Iterator[str]:
+    """Yield the reasons why it is unsafe to stop another node or to activate the chart."""
+    if found.verdict is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
     members = {peer["id"] for said in found.reports.values() for peer in said["consensus"]["peers"]}
     silent = sorted(members - found.reports.keys())
@@ -110,21 +115,21 @@ def _obstacles(found: Survey, chart: Chart) -> Iterator[str]:
         if said["missing"]:
             yield f"{name} is not ready: {'; '.join(said['missing'])}"
         ahead_ms = said["consensus"].get("log_ahead_ms", 0)
-        if ahead_ms * 1000 > log_time.AHEAD_US:  # charts record an accepted clock in different places
+        if ahead_ms * 1000 > log_time.TOLERATED_LEAD_US:  # charts record an accepted clock in different places
             yield f"{name}: the log is {duration_text(ahead_ms)} ahead of the clock; wait until real time has caught up"
     for in_force in sorted({said["chart_hash"] for said in found.reports.values()}):
-        old = chart.find(in_force)
+        old = chart.find_by_hash(in_force)
         if old is None:
-            yield f"chart {short(in_force)} is active, and this version lacks it; use a newer version"
-        elif lost := lost_phases(old, chart):
+            yield f"chart {shorten_hash(in_force)} is active, and this version lacks it; use a newer version"
+        elif lost := find_removed_phases(old, chart):
             yield f"chart {chart.version} lacks {', '.join(lost)}, and projects may be in those phases"
 
 
-def _having(found: Survey, chart: Chart) -> list[str]:
-    return sorted(name for name, said in found.reports.items() if chart.hash in _charts(said))
+def _list_nodes_with_chart(found: ClusterSurvey, chart: Chart) -> list[str]:
+    return sorted(name for name, said in found.reports.items() if chart.hash in _list_node_charts(said))
 
 
-def _charts(said: Report) -> list[str]:
-    """The charts that a node has. The first release has one, and does not list it."""
+def _list_node_charts(said: HealthReport) -> list[str]:
+    """List the hashes of the charts that a node has. The first release has one chart, and does not list it."""
     listed: list[str] = said.get("charts", [said["chart_hash"]])
     return listed

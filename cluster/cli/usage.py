@@ -1,4 +1,4 @@
-"""``swoosh usage`` and ``swoosh budget``: what the agents have used, and how much they may use."""
+"""Implements ``swoosh usage``, which shows the agents' usage, and ``swoosh budget``, which limits it."""
 
 from __future__ import annotations
 
@@ -6,74 +6,84 @@ from collections.abc import Iterator
 
 import click
 
-from cluster.agents.actions.project import SetBudgets
+from cluster.agents.actions.project import ChangeBudgets
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import elapsed
-from cluster.agents.policy.status.usage import Used, budget_setting, budget_text, cost_warning, parse_budget
-from cluster.agents.policy.text import counted
-from cluster.agents.policy.views.slices import at_once
-from cluster.agents.policy.views.source import Source
-from cluster.agents.policy.views.usage import UsageView, task_budget, today, usage_view
-from cluster.cli.acting import act
-from cluster.cli.board import ask, now_ms
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import say
+from cluster.agents.policy.status.queue_status import format_elapsed_time
+from cluster.agents.policy.status.usage import (
+    UsageSummary,
+    format_budget_limit,
+    format_budget_setting,
+    parse_budget,
+    warn_of_money_only_budget,
+)
+from cluster.agents.policy.text import format_count_with_noun
+from cluster.agents.policy.views.slices import run_without_pauses
+from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.usage import UsageView, build_task_budget_view, build_usage_view, compute_todays_usage
+from cluster.cli.acting import perform_action_or_exit
+from cluster.cli.board import now_ms, run_with_cluster
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import print_message
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import key_option, project_option
 from swoosh.client import Board, Key
 from swoosh.state import Budget
 
-ROWS = 10
-_FIGURES = ("TOKENS", "COST", "ATTEMPTS", "TIME")
+MAX_ROWS_PER_TABLE = 10
+_USAGE_COLUMNS = ("TOKENS", "COST", "ATTEMPTS", "TIME")
 
 
 @click.command(epilog="Example: swoosh usage --by task")
 @click.option("--by", type=click.Choice(["day", "agent", "task"]), help="Show only this table, with all of its rows.")
 @project_option
-@connected
-def usage(connection: Connection, project: str, by: str | None) -> None:
+@connection_options
+def usage(connection: CommandConnection, project: str, by: str | None) -> None:
     """Show the tokens, cost and time that the agents have used.
 
     The figures are those that the agents report. A figure that no agent reported is shown as unknown, and a sum with
     unknown parts is marked "at least". Days are in UTC. The JSON output has every task that has used something.
     """
-    snapshot = ask(connection, lambda client: Board(client, project).snapshot())
-    view = at_once(usage_view(Source(project, snapshot, now_ms()), limit=len(snapshot.board.tasks)))
-    if connection.as_json:
+    snapshot = run_with_cluster(connection, lambda client: Board(client, project).snapshot())
+    view = run_without_pauses(
+        build_usage_view(BoardViewSource(project, snapshot, now_ms()), limit=len(snapshot.board.tasks))
+    )
+    if connection.is_json_output:
         print_json(view)
         return
     if not view.total.attempts and not view.tasks:
         click.echo("No usage is recorded yet.")
         return
-    click.echo("\n".join(_totals(view)))
+    click.echo("\n".join(_format_usage_totals(view)))
     tables = {
         "day": [(each.day, each.used) for each in view.days],
         "agent": [(each.agent, each.used) for each in view.agents],
         "task": [(each.task.id, each.used) for each in view.tasks],
     }
     for kind in [by] if by else tables:
-        rows = tables[kind] if by else tables[kind][:ROWS]
+        rows = tables[kind] if by else tables[kind][:MAX_ROWS_PER_TABLE]
         earlier = [("(earlier attempts)", view.earlier)] if kind == "agent" and view.earlier else []
         click.echo()
-        print_table((kind.upper(), *_FIGURES), (_row(name, figures) for name, figures in (*rows, *earlier)))
+        print_table(
+            (kind.upper(), *_USAGE_COLUMNS), (_build_usage_row(name, figures) for name, figures in (*rows, *earlier))
+        )
         if more := len(tables[kind]) - len(rows):
             click.echo(f"and {more:,} more; `swoosh usage --by {kind}` lists them")
 
 
-def _totals(view: UsageView) -> Iterator[str]:
-    yield f"In all: {view.total.text}, in {counted(view.total.attempts, 'attempt')}"
+def _format_usage_totals(view: UsageView) -> Iterator[str]:
+    yield f"In all: {view.total.text}, in {format_count_with_noun(view.total.attempts, 'attempt')}"
     yield f"Today:  {view.today.text}" + (f"; the budget is {view.day_budget.limit_text}" if view.day_budget else "")
     if view.day_budget and view.day_budget.warning:
         yield f"        {view.day_budget.warning}"
 
 
-def _row(name: str, figures: Used) -> tuple[object, ...]:
-    time = elapsed(figures.duration_ms) if figures.attempts else None
+def _build_usage_row(name: str, figures: UsageSummary) -> tuple[object, ...]:
+    time = format_elapsed_time(figures.duration_ms) if figures.attempts else None
     return name, figures.tokens_text, figures.cost_text, figures.attempts, time
 
 
 class BudgetType(click.ParamType[Budget]):
-    """The value of an option that sets a budget."""
+    """Parses the value of an option that sets a budget."""
 
     name = "amount"
 
@@ -89,8 +99,10 @@ class BudgetType(click.ParamType[Budget]):
 @click.option("--day", type=BudgetType(), help="What all agents together may use on one day, in UTC.")
 @project_option
 @key_option("Your key, to set a budget", required=False)
-@connected
-def budget(connection: Connection, project: str, key: Key | None, task: Budget | None, day: Budget | None) -> None:
+@connection_options
+def budget(
+    connection: CommandConnection, project: str, key: Key | None, task: Budget | None, day: Budget | None
+) -> None:
     """Show or set how much the agents may use.
 
     An amount is money such as 5usd, tokens such as 500k or 2M, both as 5usd,2M, or none. A task that has spent its
@@ -99,20 +111,24 @@ def budget(connection: Connection, project: str, key: Key | None, task: Budget |
     if (task or day) and key is None:
         raise click.UsageError("setting a budget needs your key; give it with --key, or run this in your repository")
     if key and (task or day):
-        act(
+        perform_action_or_exit(
             connection,
             project,
             key,
-            SetBudgets(*(None if each is None else budget_setting(each) for each in (task, day))),
+            ChangeBudgets(*(None if each is None else format_budget_setting(each) for each in (task, day))),
         )
-    source = Source(project, ask(connection, lambda client: Board(client, project).snapshot(), key), now_ms())
-    rules, (_, day_use) = source.board.rules, today(source)
-    if connection.as_json:
-        print_json({"task": task_budget(rules), "day": day_use})
+    source = BoardViewSource(
+        project, run_with_cluster(connection, lambda client: Board(client, project).snapshot(), key), now_ms()
+    )
+    rules, (_, day_use) = source.board.rules, compute_todays_usage(source)
+    if connection.is_json_output:
+        print_json({"task": build_task_budget_view(rules), "day": day_use})
     else:
-        click.echo(f"Each task: {budget_text(rules.task_budget)}")
-        click.echo(f"Each day:  {budget_text(rules.day_budget)}" + (f"; used today: {day_use.text}" if day_use else ""))
-    if why := task_wording.standstill(source.board, source.snapshot.usage, source.now_ms):
-        say(f"{task_wording.capitalized(why)}; {task_wording.standstill_step(rules)}.")
-    if warning := cost_warning(task, day) or (day_use and day_use.warning):
-        say(warning)
+        click.echo(f"Each task: {format_budget_limit(rules.task_budget)}")
+        click.echo(
+            f"Each day:  {format_budget_limit(rules.day_budget)}" + (f"; used today: {day_use.text}" if day_use else "")
+        )
+    if why := task_wording.explain_standstill(source.board, source.snapshot.usage, source.now_ms):
+        print_message(f"{task_wording.capitalize_first_letter(why)}; {task_wording.advise_on_standstill(rules)}.")
+    if warning := warn_of_money_only_budget(task, day) or (day_use and day_use.warning):
+        print_message(warning)

@@ -1,4 +1,4 @@
-"""``swoosh verify``: checks the store of a stopped node, a snapshot, or a backup, from its bytes alone.
+"""Implements ``swoosh verify``, which checks a stopped node's store, a snapshot or a backup, using only its bytes.
 
 It never repairs anything, and never opens a store that another process is using.
 """
@@ -12,9 +12,9 @@ from tempfile import TemporaryDirectory
 import click
 from msgspec.structs import replace
 
-from cluster.cli.errors import in_one_line
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FOLDER
+from cluster.cli.errors import exit_on_storage_error
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.config import packaged_chart
 from cluster.integrity.archive_check import ArchiveCheck
@@ -40,7 +40,7 @@ from cluster.storage.store import Store
 @click.option("--base", type=click.Path(exists=True, path_type=Path), help="Replay from this snapshot or backup.")
 @click.option(
     "--archive",
-    type=FOLDER,
+    type=EXISTING_FOLDER,
     help="The folder of the archive. Also check that it has every record and task that retention has removed.",
 )
 @output_option
@@ -55,11 +55,11 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
     Exit 0 when everything verifies, 1 when something does not, 71 when the store cannot be read.
     """
     with ExitStack() as stack:
-        kv = open_store(stack, path)
+        kv = open_store_at(stack, path)
         reports, checked, archived = [verify_store(kv, packaged_chart())], "state, chains, signatures", ""
         is_sound, is_replayed = not reports[0].findings, False
         if replay or base is not None:
-            reports.append(_replay(stack, kv, base or _own_base(path, kv), is_quiet=output == "json"))
+            reports.append(_replay_log(stack, kv, base or _find_replay_base(path, kv), is_quiet=output == "json"))
             is_replayed = not reports[-1].unchecked
         if is_sound and archive is not None:
             check = _check_archive(kv, archive)
@@ -68,80 +68,82 @@ def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, ou
             )
             archived = f"; the archive has the {check.records} records and {check.tasks} tasks before those"
         elif is_sound:
-            reports[0] = _with_removed_unchecked(reports[0], kv)
+            reports[0] = _note_removed_records(reports[0], kv)
         is_verified = not any(report.findings for report in reports)
         if is_verified:
-            checked += f"{', replay' if is_replayed else ''} of {_seen(kv)}{archived}"
+            checked += f"{', replay' if is_replayed else ''} of {_describe_store_contents(kv)}{archived}"
     if output == "json":
         print_json(reports)
     else:
-        _print(reports, checked)
+        _print_integrity_reports(reports, checked)
     if not is_verified:
         raise click.exceptions.Exit(1)
     if base is not None and not is_replayed:
-        fail(f"nothing was replayed from {base}")
+        exit_with_error(f"nothing was replayed from {base}")
 
 
-def _replay(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> IntegrityReport:
+def _replay_log(stack: ExitStack, kv: KeyValue, base: Path | None, *, is_quiet: bool) -> IntegrityReport:
     """Apply the log again, from ``base`` or from its beginning."""
-    earlier = open_store(stack, base) if base is not None else None
+    earlier = open_store_at(stack, base) if base is not None else None
     report = verify_by_replay(kv, packaged_chart(), earlier, audited=True)
     if report.replay_start and not is_quiet:
-        say(_start_of_replay(report.replay_start, base, Store(kv).erased_at))
+        print_message(_describe_replay_start(report.replay_start, base, Store(kv).erased_at))
     return report
 
 
 def _check_archive(kv: KeyValue, folder: Path) -> ArchiveCheck:
     found = open_for_check(kv, packaged_chart())
     if folder.resolve().name == found.cluster_id and not (folder / found.cluster_id).exists():
-        fail(f"{folder} is one cluster's part of the archive; name the folder above it")
+        exit_with_error(f"{folder} is one cluster's part of the archive; name the folder above it")
     check = ArchiveCheck(found, DiskFolder(folder))
-    with in_one_line():
+    with exit_on_storage_error():
         check.run()
     return check
 
 
-def _with_removed_unchecked(report: IntegrityReport, kv: KeyValue) -> IntegrityReport:
-    if not (removed := _removed(kv)):
+def _note_removed_records(report: IntegrityReport, kv: KeyValue) -> IntegrityReport:
+    if not (removed := _count_removed_records(kv)):
         return report
     note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
     return replace(report, unchecked=(*report.unchecked, note))
 
 
-def _own_base(path: Path, kv: KeyValue) -> Path | None:
-    """The oldest snapshot in a node's directory from which its log continues. None if the log is whole, or if there is
-    no such snapshot."""
+def _find_replay_base(path: Path, kv: KeyValue) -> Path | None:
+    """Find the oldest snapshot in a node's directory from which its log continues.
+
+    Return None if the log is complete, or if there is no such snapshot.
+    """
     first = first_log_index(kv)
     complete = (manifest.parent for manifest in path.glob(f"snapshots/*/{MANIFEST_NAME}"))
     usable = {int(each.name): each for each in complete if each.name.isdecimal() and int(each.name) >= first - 1}
     return usable[min(usable)] if first > 1 and usable else None
 
 
-def _start_of_replay(after: int, base: Path | None, erased_at: int) -> str:
+def _describe_replay_start(after: int, base: Path | None, erased_at: int) -> str:
     erasure = f" The erasure at index {erased_at} has deleted all earlier states." if 0 < erased_at <= after else ""
     return f"The replay starts after index {after}, with the state in {base}.{erasure}"
 
 
-def _seen(kv: KeyValue) -> str:
-    """How much a sound store holds."""
+def _describe_store_contents(kv: KeyValue) -> str:
+    """Describe how many projects, records and log entries an intact store contains."""
     store = Store(kv)
     heads = [store.head(name) for name, _ in store.projects()]
-    records = sum(head.seq for head in heads if head) - _removed(kv)
+    records = sum(head.seq for head in heads if head) - _count_removed_records(kv)
     entries = store.position().index - max(first_log_index(kv), 1) + 1
     return f"{len(heads)} projects with {records} records, and of {entries} log entries"
 
 
-def _removed(kv: KeyValue) -> int:
-    """How many records a store no longer has."""
+def _count_removed_records(kv: KeyValue) -> int:
+    """Count the records that were removed from a store."""
     store = Store(kv)
     return sum(store.first_seq(name) - 1 for name, _ in store.projects())
 
 
-def open_store(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
-    """Open what is at ``path``: a stopped node's store, a snapshot, or a backup."""
+def open_store_at(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
+    """Open the stopped node's store, the snapshot or the backup at ``path``."""
     if path.is_file():
         unpacked = Path(stack.enter_context(TemporaryDirectory(prefix="swoosh-verify-")))
-        with in_one_line():
+        with exit_on_storage_error():
             backup.verify_backup(path, unpacked)
         kv = RocksKeyValue.open(unpacked)
         stack.callback(kv.close)
@@ -152,17 +154,17 @@ def open_store(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:
     try:
         kv = RocksKeyValue.open(store)
     except StoreMissing as error:
-        fail(f"{error}; give a node's directory or a snapshot")
-    stack.callback(owners.give_all, (store,), path)  # opening a store writes to it
+        exit_with_error(f"{error}; give a node's directory or a snapshot")
+    stack.callback(owners.chown_to_directory_owner, (store,), path)  # opening a store writes to it
     stack.callback(kv.close)
     return kv
 
 
-def _print(reports: list[IntegrityReport], checked: str) -> None:
+def _print_integrity_reports(reports: list[IntegrityReport], checked: str) -> None:
     findings = [finding for report in reports for finding in report.findings]
     for report in reports:
         for reason in report.unchecked:
-            say(f"not checked: {reason}")
+            print_message(f"not checked: {reason}")
     if findings:
         print_table(("CHECK", "PLACE", "REASON"), [(each.check, each.place, each.reason) for each in findings])
     else:

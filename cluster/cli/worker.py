@@ -1,4 +1,7 @@
-"""``swoosh worker``: SDK programs that move a project forward. They may be killed and restarted at any time."""
+"""Implements ``swoosh worker``, which runs SDK programs that move a project forward.
+
+They may be killed and restarted at any time.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +13,17 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.messages import fail, say
-from cluster.cli.options import FILE, read_object, read_text
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import EXISTING_FILE, read_json_object, read_user_file
 from cluster.cli.project_options import key_option, project_option
-from cluster.worker.common import Decider, Done, GaveUp, work
+from cluster.worker.common import StepDecider, WorkerDone, WorkerGaveUp, run_worker_loop
 from swoosh.client import Client, Key
 from swoosh.regions.environment import Allocation
 
-_TERMS = ("plan_beats", "plan_ms", "claim_beats", "claim_ms")
+_PLAN_TERM_NAMES = ("plan_beats", "plan_ms", "claim_beats", "claim_ms")
 
-work_option = click.option(
+work_directory_option = click.option(
     "--work",
     "directory",
     type=click.Path(file_okay=False, path_type=Path),
@@ -50,9 +53,9 @@ def worker() -> None:
     help="Seconds to wait for one step before everything is reverted.",
 )
 @key_option("A key with the role proposer:environment; to tear down what is healthy, an operator's")
-@connected
+@connection_options
 def provision(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     wanted: tuple[str, ...],
     assets: str | None,
@@ -68,27 +71,27 @@ def provision(
     else 1.
     """
     from cluster.runtime.clock import SystemClock
-    from cluster.worker.provision import NoAssets, Provisioning, Removal
+    from cluster.worker.provision import NoAssetsWorker, ProvisioningWorker, TeardownWorker
 
     if no_assets and (wanted or assets or teardown):
         raise click.UsageError("--no-assets cannot be combined with --asset, --assets or --teardown")
     if follow and not no_assets:
         raise click.UsageError("--follow needs --no-assets: the leader itself keeps assets ready for later versions")
-    decider: Decider
+    decider: StepDecider
     if no_assets:
-        decider = NoAssets(project, follow=follow)
+        decider = NoAssetsWorker(project, follow=follow)
     elif teardown:
-        decider = Removal()
+        decider = TeardownWorker()
     else:
-        decider = Provisioning(_allocation(wanted, assets), patience, SystemClock(), say)
-    _work(connection, key, project, lambda _: decider)
+        decider = ProvisioningWorker(_parse_asset_options(wanted, assets), patience, SystemClock(), print_message)
+    _run_worker_or_exit(connection, key, project, lambda _: decider)
 
 
-def _allocation(wanted: tuple[str, ...], assets: str | None) -> Allocation:
-    """The assets in the options."""
+def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocation:
+    """Parse the options --asset and --assets into an allocation."""
     if not wanted and not assets:
         raise click.UsageError("name the assets with --asset NAME:KIND:UNITS, or say --no-assets")
-    document = read_object(assets, "--assets") if assets else {"assets": []}
+    document = read_json_object(assets, "--assets") if assets else {"assets": []}
     for text in wanted:
         name, _, rest = text.partition(":")
         kind, _, units = rest.rpartition(":")
@@ -116,7 +119,7 @@ def _allocation(wanted: tuple[str, ...], assets: str | None) -> Allocation:
     help="The total capacity that it offers, in units.",
 )
 @click.option(
-    "--token-file", "--token", "token", type=FILE, help="A file with the bearer token that callers must send."
+    "--token-file", "--token", "token", type=EXISTING_FILE, help="A file with the bearer token that callers must send."
 )
 def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     """Run a simple server that provides assets as directories.
@@ -125,17 +128,17 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     and deletes the directory when the asset is removed.
     """
     from cluster import config
-    from cluster.worker.receive import serve
+    from cluster.worker.receive import serve_receiver
 
     host, _, port = listen.rpartition(":")
     if not host or not port.isdecimal():
         raise click.BadParameter(f"--listen {listen}: expected HOST:PORT")
     config.arm_failpoints()
-    bearer = read_text(token).strip() if token else ""
+    bearer = read_user_file(token).strip() if token else ""
     try:
-        asyncio.run(serve(root, host.strip("[]"), int(port), units=units, token=bearer, say=say))
+        asyncio.run(serve_receiver(root, host.strip("[]"), int(port), units=units, token=bearer, say=print_message))
     except (OSError, ValueError) as error:
-        fail(str(error))
+        exit_with_error(str(error))
 
 
 @worker.command(
@@ -145,12 +148,12 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
 @click.option("--repository", help="A git URL or a local path. Default: the project's own repository.")
 @click.option("--ref", default="HEAD", show_default=True, help="The branch, tag or commit.")
 @click.option("--follow", is_flag=True, help="Keep running, and build a new version each time the ref moves.")
-@click.option("--policy", type=FILE, help="The policy for the content. Default: the built-in one.")
-@work_option
+@click.option("--policy", type=EXISTING_FILE, help="The policy for the content. Default: the built-in one.")
+@work_directory_option
 @key_option("A key with the role proposer:ingestion")
-@connected
+@connection_options
 def ingest(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     repository: str | None,
     ref: str,
@@ -163,23 +166,23 @@ def ingest(
 
     It fetches, validates and indexes the repository, and pins the result as the version that the project works on.
     """
-    from cluster.cli.policy import load
-    from cluster.config import inherited
-    from cluster.network.repositories import repository_of
+    from cluster.cli.policy import load_policy_or_exit
+    from cluster.config import copy_env_variables
+    from cluster.network.repositories import parse_repository_address
     from cluster.runtime.clock import SystemClock
     from cluster.shhh.scanner import Scanner
     from cluster.worker.corpus import Corpus
-    from cluster.worker.ingest import Ingest
-    from cluster.worker.repository import INHERITED, Git
+    from cluster.worker.ingest import IngestionWorker
+    from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
 
     try:
-        named = repository_of(repository) if repository else None
+        named = parse_repository_address(repository) if repository else None
     except ValueError as error:
         raise click.BadParameter(f"--repository: {error}") from None
-    git = Git(SystemClock(), inherited(*INHERITED))
-    scanner = Scanner(load(policy))
-    ingestion = Ingest(git, Corpus(directory), repository=named, ref=ref, follow=follow, scanner=scanner)
-    _work(connection, key, project, lambda _: ingestion)
+    git = GitRepositoryReader(SystemClock(), copy_env_variables(*INHERITED_GIT_VARIABLES))
+    scanner = Scanner(load_policy_or_exit(policy))
+    ingestion = IngestionWorker(git, Corpus(directory), repository=named, ref=ref, follow=follow, scanner=scanner)
+    _run_worker_or_exit(connection, key, project, lambda _: ingestion)
 
 
 @worker.command(name="run", epilog="Example: swoosh worker run --project atlas --brief-file brief.md --key worker.pem")
@@ -188,17 +191,19 @@ def ingest(
 @click.option(
     "--brief", default="BRIEF.md", show_default=True, help="The Design Brief, a path in the ingested content."
 )
-@click.option("--brief-file", type=FILE, help="A local file to use as the Design Brief instead.")
+@click.option("--brief-file", type=EXISTING_FILE, help="A local file to use as the Design Brief instead.")
 @click.option(
     "--approve/--no-approve", default=True, show_default=True, help="Whether to approve accepted work automatically."
 )
-@click.option("--terms", default="{}", help=f"How long plan and claims last: {', '.join(_TERMS)} as JSON, or @FILE.")
+@click.option(
+    "--terms", default="{}", help=f"How long plan and claims last: {', '.join(_PLAN_TERM_NAMES)} as JSON, or @FILE."
+)
 @click.option("--follow", is_flag=True, help="Keep running, and start the next plan after a delivery.")
-@work_option
+@work_directory_option
 @key_option("A key with the roles proposer:council, proposer:lifecycle and proposer:execution")
-@connected
+@connection_options
 def run_project(
-    connection: Connection,
+    connection: CommandConnection,
     project: str,
     pins: str,
     brief: str,
@@ -216,27 +221,36 @@ def run_project(
     """
     from cluster.runtime.clock import SystemClock
     from cluster.worker.corpus import Corpus
-    from cluster.worker.run import Orders, Run
+    from cluster.worker.run import ExecutionSettings, ExecutionWorker
 
-    granted = read_object(terms, "--terms")
-    if set(granted) - set(_TERMS):
-        raise click.BadParameter(f"--terms: known are {', '.join(_TERMS)}")
-    orders = Orders(read_object(pins, "--pins"), brief, brief_file, approve, granted, follow)
-    _work(connection, key, project, lambda client: Run(client, project, Corpus(directory), orders, SystemClock()))
+    granted = read_json_object(terms, "--terms")
+    if set(granted) - set(_PLAN_TERM_NAMES):
+        raise click.BadParameter(f"--terms: known are {', '.join(_PLAN_TERM_NAMES)}")
+    orders = ExecutionSettings(read_json_object(pins, "--pins"), brief, brief_file, approve, granted, follow)
+    _run_worker_or_exit(
+        connection,
+        key,
+        project,
+        lambda client: ExecutionWorker(client, project, Corpus(directory), orders, SystemClock()),
+    )
 
 
-def _work(connection: Connection, key: Key, project: str, decider: Callable[[Client], Decider]) -> None:
+def _run_worker_or_exit(
+    connection: CommandConnection, key: Key, project: str, decider: Callable[[Client], StepDecider]
+) -> None:
     """Run a worker until it is done. Exit 0 if the project reached its goal, 1 if it cannot."""
     from cluster.runtime.clock import SystemClock
 
-    async def go(client: Client) -> Done:
-        working = asyncio.ensure_future(work(client, project, decider(client), clock=SystemClock(), say=say))
+    async def go(client: Client) -> WorkerDone:
+        working = asyncio.ensure_future(
+            run_worker_loop(client, project, decider(client), clock=SystemClock(), say=print_message)
+        )
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working
 
     try:
-        say(f"{project}: {connection.ask(go, key).what}")
+        print_message(f"{project}: {connection.run_with_client(go, key).what}")
     except asyncio.CancelledError:
         return  # by SIGTERM: a service that was stopped has not failed
-    except (GaveUp, OSError) as error:
-        fail(f"{project}: {error}")
+    except (WorkerGaveUp, OSError) as error:
+        exit_with_error(f"{project}: {error}")

@@ -1,47 +1,47 @@
-"""The configuration of one node: `swoosh.toml`, overridden by SWOOSH_* variables.
+"""Loads the configuration of one node from `swoosh.toml`. SWOOSH_* environment variables override the file.
 
-It holds only what may differ between nodes: addresses, paths, timing. Numbers that decisions depend on are replicated
-settings (swoosh/settings.py), and the genesis says who the members are.
+The configuration holds only values that may differ between nodes: addresses, paths and timing. Numbers that decisions
+depend on are replicated settings (swoosh/settings.py), and the genesis defines the members.
 """
 
-from cluster.config.file import MIB, Outbound
-from cluster.config.keys import Key, Table, tables
-from cluster.config.node import TLS_KEY, Config, configured, load, policy
+from cluster.config.file import BYTES_PER_MIB, OutboundSection
+from cluster.config.keys import ConfigKey, ConfigTable, list_config_tables
+from cluster.config.node import TLS_KEY_FILE_NAME, NodeConfig, build_config, load_config, policy
 from cluster.config.process import (
-    SingleNode,
+    SingleNodeOptions,
     arm_failpoints,
-    inherited,
-    load_single_node,
-    single_node,
-    system_clock,
+    copy_env_variables,
+    create_system_clock,
+    load_single_node_config,
+    read_single_node_options,
 )
-from cluster.config.template import render
+from cluster.config.template import render_config_file
 from cluster.config.values import Address, Misconfigured, format_address, is_address, is_listen_address, parse_address
 from cluster.storage.charts import packaged_chart
 
 __all__ = [
-    "MIB",
-    "TLS_KEY",
+    "BYTES_PER_MIB",
+    "TLS_KEY_FILE_NAME",
     "Address",
-    "Config",
-    "Key",
+    "ConfigKey",
+    "ConfigTable",
     "Misconfigured",
-    "Outbound",
-    "SingleNode",
-    "Table",
+    "NodeConfig",
+    "OutboundSection",
+    "SingleNodeOptions",
     "arm_failpoints",
-    "configured",
+    "build_config",
+    "copy_env_variables",
+    "create_system_clock",
     "format_address",
-    "inherited",
     "is_address",
     "is_listen_address",
-    "load",
-    "load_single_node",
+    "list_config_tables",
+    "load_config",
+    "load_single_node_config",
     "packaged_chart",
     "parse_address",
     "policy",
-    "render",
-    "single_node",
-    "system_clock",
-    "tables",
+    "read_single_node_options",
+    "render_config_file",
 ]

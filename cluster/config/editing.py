@@ -10,24 +10,26 @@ from contextlib import suppress
 from cluster.config.values import Misconfigured
 from swoosh.text import parse_toml
 
-_HEADER = re.compile(r"^[ \t]*\[", re.MULTILINE)
+_TABLE_HEADER_PATTERN = re.compile(r"^[ \t]*\[", re.MULTILINE)
 
 
-def with_keys(text: str, table: str, values: Mapping[str, str | None]) -> str:
-    """The text with these keys of a table set, or removed if the value is None. The table "" is the top of the file.
+def set_toml_keys(text: str, table: str, values: Mapping[str, str | None]) -> str:
+    """Return the text with the given keys of a table set, or removed if their value is None.
+
+    The table "" is the top level of the file.
 
     Raises:
-        Misconfigured: the table is written in a way that cannot be changed line by line.
+        Misconfigured: The table is written in a way that cannot be changed line by line.
     """
     expected = parse_toml(text)
-    held = expected.setdefault(table, {}) if table else expected
+    expected_table = expected.setdefault(table, {}) if table else expected
     header = re.search(rf"^[ \t]*\[[ \t]*{table}[ \t]*\].*\n", text, re.MULTILINE)
     start = header.end() if header else 0
-    end = following.start() if (following := _HEADER.search(text, start)) else len(text)
+    end = following.start() if (following := _TABLE_HEADER_PATTERN.search(text, start)) else len(text)
     body = text[start:end]
     for key, value in values.items():
-        held.pop(key, None)
-        held.update({} if value is None else {key: value})
+        expected_table.pop(key, None)
+        expected_table.update({} if value is None else {key: value})
         line = "" if value is None else f"{key} = {json.dumps(value)}\n"
         old = re.search(rf"""^[ \t]*["']?{re.escape(key)}["']?[ \t]*=.*\n?""", body, re.MULTILINE)
         body = body[: old.start()] + line + body[old.end() :] if old else line + body

@@ -1,8 +1,12 @@
-"""What may stand in `swoosh.toml`. Each key is written here once: its type, bounds, default, a sentence for the manual,
-and `Live` if a running node reloads it.
+"""Declares the keys of `swoosh.toml`.
 
-The reader, the key's environment variable and the manual follow from that declaration, and code reads the value from
-``config.file``. The tables of outside systems are declared in the same way, each in its file in cluster/providers/.
+Each key is declared once, with its type, bounds, default, a sentence for the manual, and `Live` if a running node
+reloads it.
+
+The reader, the key's environment variable and the manual are derived from that declaration, and code reads the value
+from ``config.file``. The tables of outside systems are declared in the same way, each in its file in
+cluster/providers/.
+
 This module only describes and checks values. It never opens a file that a key names.
 """
 
@@ -25,25 +29,25 @@ from cluster.providers.system import is_http_url
 from cluster.providers.whoosh_settings import WhooshTable
 from cluster.raft.replica import Timing
 from cluster.raft.retention import DEFAULT_LOG_LIMITS
-from cluster.runtime.section import AtLeastOne, Live, NotNegative, Section
+from cluster.runtime.section import ConfigSection, Live, NonNegativeInt, PositiveInt
 from cluster.storage.history import DAY_US, LIMITS
 
-MIB = 1 << 20
-_TIMING = Timing()
+BYTES_PER_MIB = 1 << 20
+_DEFAULT_TIMING = Timing()
 
 
-class Http(Section, frozen=True):
+class HttpSection(ConfigSection, frozen=True):
     """The HTTP port, on which the node serves clients."""
 
     listen: str
     """Address to listen on for clients: `host:port`, or `:port` for every interface."""
-    forward_wait_ms: NotNegative = 2_000
+    forward_wait_ms: NonNegativeInt = 2_000
     """How long a request waits for a leader to be elected before it is refused."""
-    rate_per_signer: NotNegative = 5_000
+    rate_per_signer: NonNegativeInt = 5_000
     """Proposals per second that one signing key may send to this node; 0 means unlimited."""
-    rate_per_project: NotNegative = 0
+    rate_per_project: NonNegativeInt = 0
     """Proposals per second that this node accepts for one project; 0 means unlimited."""
-    rate_per_ip: NotNegative = 10_000
+    rate_per_ip: NonNegativeInt = 10_000
     """Proposals per second that one IP address may send to this node; 0 means unlimited."""
     read_tokens: Live[str] = ""
     """Sealed file with bearer tokens, one per line. If this is set, every read needs a token."""
@@ -62,8 +66,8 @@ class Http(Section, frozen=True):
     plain_http: Live[Literal["anybody", "loopback", "nobody"]] = "anybody"
     """Who may still connect without TLS: `anybody`, `loopback` for programs on the node's machine, or `nobody`."""
 
-    def host_names(self) -> list[str]:
-        """The names in ``hosts``, in lower case and without a dot at the end."""
+    def parse_host_names(self) -> list[str]:
+        """Return the names in ``hosts`` in lower case and without a trailing dot."""
         return [name.lower().removesuffix(".") for name in self.hosts.replace(",", " ").split()]
 
     def faults(self) -> Iterator[str]:
@@ -73,15 +77,15 @@ class Http(Section, frozen=True):
             yield "http.tls_certificate and http.tls_key: set both or neither"
         if self.plain_http != "anybody" and not self.tls_certificate:
             yield f"http.plain_http: {self.plain_http} needs http.tls_certificate and http.tls_key"
-        for name in self.host_names():
+        for name in self.parse_host_names():
             if not is_host_name(name):
                 yield f"http.hosts: expected names without a port, such as swoosh.example.org, got {name[:80]!r}"
         for text in self.trusted_proxies:
-            if not _is_network(text):
+            if not _is_ip_network(text):
                 yield f"http.trusted_proxies: expected an address or a network such as 10.0.0.0/8, got {text[:80]!r}"
 
 
-class Peer(Section, frozen=True):
+class PeerSection(ConfigSection, frozen=True):
     """The port on which the nodes talk to each other, with mutual TLS."""
 
     listen: str
@@ -94,19 +98,19 @@ class Peer(Section, frozen=True):
             yield f"peer.listen: expected host:port, or :port for every interface, got {self.listen[:80]!r}"
 
 
-class Raft(Section, frozen=True):
+class RaftSection(ConfigSection, frozen=True):
     """The timing of leader elections, and how far the nodes' clocks may differ."""
 
-    heartbeat_ms: AtLeastOne = round(_TIMING.heartbeat * 1000)
+    heartbeat_ms: PositiveInt = round(_DEFAULT_TIMING.heartbeat * 1000)
     """Time between two heartbeats of a busy leader. An idle leader waits longer, by default up to 167 ms. It must be
     less than a third of `election_min_ms`."""
-    election_min_ms: AtLeastOne = round(_TIMING.election_min * 1000)
+    election_min_ms: PositiveInt = round(_DEFAULT_TIMING.election_min * 1000)
     """Shortest time without a heartbeat after which a follower calls an election."""
-    election_max_ms: AtLeastOne = round(_TIMING.election_max * 1000)
+    election_max_ms: PositiveInt = round(_DEFAULT_TIMING.election_max * 1000)
     """Longest time without a heartbeat after which a follower calls an election."""
-    skew_max_ms: NotNegative = _TIMING.skew_max_us // 1000
+    skew_max_ms: NonNegativeInt = _DEFAULT_TIMING.skew_max_us // 1000
     """A leader hands its leadership over when its clock is further than this from the median of all nodes' clocks."""
-    ahead_max_ms: NotNegative = _TIMING.ahead_max_us // 1000
+    ahead_max_ms: NonNegativeInt = _DEFAULT_TIMING.ahead_max_us // 1000
     """A follower refuses entries whose time stamp is further than this ahead of its own clock."""
 
     def faults(self) -> Iterator[str]:
@@ -114,48 +118,48 @@ class Raft(Section, frozen=True):
             yield "raft: needs 3 x heartbeat_ms < election_min_ms < election_max_ms"
 
 
-class Log(Section, frozen=True):
+class RaftLogSection(ConfigSection, frozen=True):
     """How many log entries a node keeps although a snapshot covers them. A node that is a little behind can catch up
     from these entries, and need not download a snapshot."""
 
-    keep_entries: AtLeastOne = DEFAULT_LOG_LIMITS.entries
+    keep_entries: PositiveInt = DEFAULT_LOG_LIMITS.entries
     """Number of entries to keep from before the newest snapshot."""
-    keep_mib: AtLeastOne = DEFAULT_LOG_LIMITS.size // MIB
+    keep_mib: PositiveInt = DEFAULT_LOG_LIMITS.size // BYTES_PER_MIB
     """Limit on the size of those entries in MiB. If they are larger, the node keeps fewer."""
 
 
-class History(Section, frozen=True):
+class History(ConfigSection, frozen=True):
     """How many old proposals a node keeps after it has deleted them from the log. It needs them to show earlier
     states."""
 
-    keep_mib: NotNegative = LIMITS.size // MIB
+    keep_mib: NonNegativeInt = LIMITS.size // BYTES_PER_MIB
     """Size in MiB above which the oldest proposals are deleted; 0 keeps none."""
-    keep_days: AtLeastOne = LIMITS.age_us // DAY_US
+    keep_days: PositiveInt = LIMITS.age_us // DAY_US
     """Age in days after which proposals are deleted."""
 
 
-class Install(Section, frozen=True):
+class SnapshotInstallSection(ConfigSection, frozen=True):
     """How a node that is far behind downloads a snapshot from another node."""
 
-    mib_per_second: AtLeastOne = 32
+    mib_per_second: PositiveInt = 32
     """Highest download rate, in MiB per second."""
 
 
-class Disk(Section, frozen=True):
+class DiskSection(ConfigSection, frozen=True):
     """When the disk counts as full."""
 
-    free_min_mib: NotNegative = 256
+    free_min_mib: NonNegativeInt = 256
     """Free space in MiB below which the node refuses proposals; 0 switches this off."""
 
 
-class Policy(Section, frozen=True):
+class PolicySection(ConfigSection, frozen=True):
     """The policy, which says what may not appear in requests, such as secrets."""
 
     file: str = ""
     """File with the policy; without it, the built-in policy applies."""
 
 
-class Outbound(Section, frozen=True):
+class OutboundSection(ConfigSection, frozen=True):
     """How the node connects to outside systems, such as a license authority or a record sink."""
 
     proxy: str = ""
@@ -171,7 +175,7 @@ class Outbound(Section, frozen=True):
                 yield f"outbound.allow: expected host:port, got {text[:80]!r}"
 
 
-class Traces(Section, frozen=True):
+class TracesSection(ConfigSection, frozen=True):
     """Where accepted transitions are reported as OpenTelemetry spans. Needs the extra `otel`."""
 
     url: str = ""
@@ -182,8 +186,8 @@ class Traces(Section, frozen=True):
             yield "traces.url: expected http(s)://host, without a password"
 
 
-class File(Section, frozen=True, kw_only=True):
-    """The whole file, and its keys outside of any table."""
+class ConfigFile(ConfigSection, frozen=True, kw_only=True):
+    """Describes the whole file, including the keys outside of any table."""
 
     node: str
     """Name of this node, exactly as in `members`."""
@@ -201,22 +205,22 @@ class File(Section, frozen=True, kw_only=True):
     """Directory for the store and, by default, the snapshots."""
     snapshots: str = ""
     """Directory for snapshots; by default `snapshots` below `data`."""
-    scrub_seconds: AtLeastOne = 86_400
+    scrub_seconds: PositiveInt = 86_400
     """The node keeps rereading its stored data to detect corruption. This is the time for one full pass."""
-    projects_per_signer: Live[NotNegative] = 1_000
+    projects_per_signer: Live[NonNegativeInt] = 1_000
     """Number of projects that one signing key may ever create; 0 means unlimited."""
-    http: Http
-    peer: Peer
+    http: HttpSection
+    peer: PeerSection
     members: dict[str, str]
     """For each node's name, the address (`host:port`) at which the other nodes reach its `peer.listen`."""
-    raft: Raft = Raft()
-    log: Log = Log()
+    raft: RaftSection = RaftSection()
+    log: RaftLogSection = RaftLogSection()
     history: History = History()
-    install: Install = Install()
-    disk: Disk = Disk()
-    policy: Live[Policy] = Policy()
-    outbound: Outbound = Outbound()
-    traces: Traces = Traces()
+    install: SnapshotInstallSection = SnapshotInstallSection()
+    disk: DiskSection = DiskSection()
+    policy: Live[PolicySection] = PolicySection()
+    outbound: OutboundSection = OutboundSection()
+    traces: TracesSection = TracesSection()
     environment: Live[EffectReceiverSettings] = EffectReceiverSettings()
     kaching: Live[KachingSettings] = KachingSettings()
     backbeat: Live[Backbeat] = Backbeat()
@@ -235,11 +239,11 @@ class File(Section, frozen=True, kw_only=True):
                 yield f"members.{name}: expected host:port, got {text[:80]!r}"
         for name in self.__struct_fields__:
             section = getattr(self, name)
-            if isinstance(section, Section):
+            if isinstance(section, ConfigSection):
                 yield from section.faults()
 
 
-def _is_network(text: str) -> bool:
+def _is_ip_network(text: str) -> bool:
     try:
         ip_network(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Opens the files that keys name. An error message begins with the key."""
+"""Opens the files that configuration keys refer to. Each error message begins with the name of the key."""
 
 from __future__ import annotations
 
@@ -6,37 +6,40 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.config.values import Misconfigured
-from cluster.security.secret_files import Secret, SecretError, Vault
+from cluster.security.secret_files import SecretError, SecretString, Vault
 from swoosh import text as text_file
 
 
-class Files(NamedTuple):
-    """The files of one configuration. Names are relative to ``folder``; ``vault`` opens the sealed ones."""
+class ReferencedFiles(NamedTuple):
+    """Opens the files that one configuration refers to.
+
+    Names are relative to ``folder``, and ``vault`` decrypts the sealed files.
+    """
 
     folder: Path
     vault: Vault
     used: set[Path]
-    """What was read."""
+    """Holds the paths of the files that have been read."""
 
-    def path(self, name: str) -> Path | None:
-        """Where a file is, if one is named."""
+    def resolve_path(self, name: str) -> Path | None:
+        """Return the path of the named file, or None if the name is empty."""
         return self.folder / name if name else None
 
-    def secret(self, key: str, name: str) -> Secret:
-        """What the sealed file holds that ``key`` names; nothing if it names none."""
+    def read_secret(self, key: str, name: str) -> SecretString:
+        """Decrypt the sealed file that ``key`` refers to. Return an empty secret if the name is empty."""
         try:
-            return self.vault.text(self.used_path(name)) if name else Secret()
+            return self.vault.decrypt_text_file(self.resolve_and_mark_used(name)) if name else SecretString()
         except SecretError as error:
             raise Misconfigured(f"{key}: {error}") from None
 
     def read(self, key: str, name: str) -> bytes:
-        """What a file holds that is no secret."""
+        """Read a text file that is not sealed."""
         try:
-            return text_file.decode(self.used_path(name).read_bytes()).encode()
+            return text_file.decode_text_file(self.resolve_and_mark_used(name).read_bytes()).encode()
         except (OSError, ValueError) as error:
-            raise Misconfigured(f"{key}: {self.folder / name}: {text_file.why(error)}") from None
+            raise Misconfigured(f"{key}: {self.folder / name}: {text_file.describe_read_error(error)}") from None
 
-    def used_path(self, name: str) -> Path:
-        """Where a file is that will be read."""
+    def resolve_and_mark_used(self, name: str) -> Path:
+        """Return the path of the named file, and add it to ``used``."""
         self.used.add(self.folder / name)
         return self.folder / name

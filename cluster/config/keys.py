@@ -1,4 +1,7 @@
-"""The list of all keys, as their sections declare them: for the variables that override them, and for the manual."""
+"""Lists all configuration keys as their sections declare them.
+
+The overriding environment variables and the manual are derived from this list.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +12,10 @@ from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin
 import msgspec
 from msgspec import Meta
 
-from cluster.config.file import File
+from cluster.config.file import ConfigFile
 
-PREFIX = "SWOOSH_"
-_TYPES = {
+ENV_VARIABLE_PREFIX = "SWOOSH_"
+_TOML_TYPE_NAMES = {
     str: "string",
     int: "integer",
     bool: "boolean",
@@ -21,16 +24,16 @@ _TYPES = {
 }
 
 
-class Key(NamedTuple):
-    """One key.
+class ConfigKey(NamedTuple):
+    """Describes one key of the configuration file.
 
     Attributes:
-        name: with its tables, such as ``http.listen``; ``*`` stands for a name that the operator chooses.
-        type: in the words of TOML.
-        default: as TOML spells it; empty if the key is required.
-        bounds: such as ``>= 1``; empty if there are none.
-        variable: the environment variable that overrides it; empty if there is none.
-        is_live: whether a running node reloads it.
+        name: The name includes the tables, as in ``http.listen``. A ``*`` stands for a name that the operator chooses.
+        type: This is TOML's name for the type.
+        default: The default is written as in TOML. It is empty if the key is required.
+        bounds: The bounds look like ``>= 1``, and are empty if there are none.
+        variable: This environment variable overrides the key. It is empty if there is none.
+        is_live: It is true if a running node reloads the key.
     """
 
     name: str
@@ -41,56 +44,63 @@ class Key(NamedTuple):
     is_live: bool
 
 
-class Table(NamedTuple):
-    """A table of the file: its name (empty for the keys above the first table), what declares it, and its keys."""
+class ConfigTable(NamedTuple):
+    """Describes a table of the file by its name, the struct that declares it, and its keys.
+
+    The name is empty for the top-level keys.
+    """
 
     name: str
     section: type[msgspec.Struct]
-    keys: tuple[Key, ...]
+    keys: tuple[ConfigKey, ...]
 
 
-def tables(section: type[msgspec.Struct] = File, name: str = "", *, is_live: bool = False) -> Iterator[Table]:
-    """Every table with its keys; a table comes before those within it."""
+def list_config_tables(
+    section: type[msgspec.Struct] = ConfigFile, name: str = "", *, is_live: bool = False
+) -> Iterator[ConfigTable]:
+    """Yield every table with its keys. A table comes before the tables nested in it."""
     prefix = f"{name}." if name else ""
-    keys: list[Key] = []
-    inner: list[Iterator[Table]] = []
+    keys: list[ConfigKey] = []
+    inner: list[Iterator[ConfigTable]] = []
     for field in msgspec.structs.fields(section):
-        kind, metas = declared(field.type)
-        lives = is_live or live(metas)
+        kind, metas = split_annotated_type(field.type)
+        lives = is_live or is_marked_live(metas)
         if is_section(kind):
-            inner.append(tables(kind, prefix + field.name, is_live=lives))
+            inner.append(list_config_tables(kind, prefix + field.name, is_live=lives))
         elif get_origin(kind) is dict and is_section(get_args(kind)[1]):
-            inner.append(tables(get_args(kind)[1], f"{prefix}{field.name}.*", is_live=lives))
+            inner.append(list_config_tables(get_args(kind)[1], f"{prefix}{field.name}.*", is_live=lives))
         else:
-            keys.append(_key(prefix + field.name, field, kind, metas, lives))
-    yield Table(name, section, tuple(keys))
+            keys.append(_describe_key(prefix + field.name, field, kind, metas, lives))
+    yield ConfigTable(name, section, tuple(keys))
     for each in inner:
         yield from each
 
 
-def _key(name: str, field: msgspec.structs.FieldInfo, kind: Any, metas: tuple[Meta, ...], is_live: bool) -> Key:
+def _describe_key(
+    name: str, field: msgspec.structs.FieldInfo, kind: Any, metas: tuple[Meta, ...], is_live: bool
+) -> ConfigKey:
     default = field.default_factory() if field.default is msgspec.NODEFAULT and not field.required else field.default
     if get_origin(kind) is Literal:  # a choice of words, which the key's sentence names
         kind = str
-    return Key(
+    return ConfigKey(
         name=name,
-        type=_TYPES[kind],
+        type=_TOML_TYPE_NAMES[kind],
         default="" if field.required else json.dumps(default),
         bounds=", ".join(f">= {meta.ge}" for meta in metas if meta.ge is not None),
-        variable=PREFIX + name.replace(".", "_").upper() if kind in (str, int) and "*" not in name else "",
+        variable=ENV_VARIABLE_PREFIX + name.replace(".", "_").upper() if kind in (str, int) and "*" not in name else "",
         is_live=is_live,
     )
 
 
-def declared(kind: Any) -> tuple[Any, tuple[Meta, ...]]:
-    """A field's type, and what is declared beside it."""
+def split_annotated_type(kind: Any) -> tuple[Any, tuple[Meta, ...]]:
+    """Split a field's annotation into its plain type and its metadata."""
     if get_origin(kind) is not Annotated:
         return kind, ()
     plain, *metas = get_args(kind)
     return plain, tuple(metas)
 
 
-def live(metas: tuple[Meta, ...]) -> bool:
+def is_marked_live(metas: tuple[Meta, ...]) -> bool:
     return any((meta.extra or {}).get("live") for meta in metas)
 
 

@@ -1,6 +1,6 @@
-"""The configuration of one node, checked, with its paths resolved and its secrets opened.
+"""Builds the validated configuration of one node, with its paths resolved and its secrets decrypted.
 
-Relative paths are relative to the file.
+Relative paths are relative to the configuration file.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import replace
 
-from cluster.config.file import MIB, File, Outbound
-from cluster.config.files import Files
-from cluster.config.reader import read, read_toml
+from cluster.config.file import BYTES_PER_MIB, ConfigFile, OutboundSection
+from cluster.config.files import ReferencedFiles
+from cluster.config.reader import read_config_file, read_toml
 from cluster.config.values import Address, Misconfigured, parse_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.system import SystemSettings
@@ -23,49 +23,54 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.raft.replica import Timing
 from cluster.raft.retention import LogLimits
 from cluster.runtime.clock import Clock
-from cluster.runtime.section import opened
+from cluster.runtime.section import resolve_file_references
 from cluster.security import certificates
 from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
-from cluster.security.secret_files import Secret, SecretError, Vault
+from cluster.security.secret_files import SecretError, SecretString, Vault
 from cluster.security.tls import Credentials
 from cluster.shhh import policy as policies
-from cluster.shhh.policy import BUILT_IN, Policy
+from cluster.shhh.policy import BUILT_IN, SecretPolicy
 from cluster.storage.history import DAY_US, DIRECTORY, HistoryLimits
 from cluster.storage.snapshot_install import current_store_path
 from swoosh import genesis as genesis_document
 from swoosh.errors import Malformed
 from swoosh.genesis import Genesis
 
-TLS_KEY = "node.key.age"
-"""The sealed key to a node's certificate, in the directory of certificates."""
+TLS_KEY_FILE_NAME = "node.key.age"
+"""This file in the certificate directory holds the sealed private key of the node's certificate."""
 
-NO_READER = (Secret("\n"),)
-"""The tokens of a file without any: reads need one that no request can carry. An empty file must not open them."""
+UNMATCHABLE_READ_TOKENS = (SecretString("\n"),)
+"""Replaces the tokens of an empty token file.
 
-Network = IPv4Network | IPv6Network
+No request can carry this token, so an empty file does not make reads public.
+"""
+
+IpNetwork = IPv4Network | IPv6Network
 
 
 @dataclass(frozen=True, slots=True)
-class Config:
-    """What a node is started with. `configured` makes it from the keys of the file, which config/file.py describes.
+class NodeConfig:
+    """Holds the configuration that a node starts with.
 
-    Code reads a plain value from ``file``, so a new key needs no field here. The other fields hold what takes work to
-    get: resolved paths, parsed addresses, the content of files, and the arguments of consensus and storage.
+    `build_config` builds it from the keys that config/file.py declares.
+
+    Code reads plain values from ``file``, so a new key needs no field here. The other fields hold derived values:
+    resolved paths, parsed addresses, file contents, and the arguments for consensus and storage.
 
     Attributes:
-        file: the keys as they are written.
-        certificates: the directory of the authority's and this node's certificate, and of the sealed key to it.
-        caller_tls: the files of the certificate for callers and of its key; None without TLS.
-        vault: opens every sealed file.
-        used: the files that keys name and whose content is in here.
-        keep: how much of the log stays behind the newest snapshot, for peers that are a little behind.
-        history: how much of what was proposed is kept after that.
-        systems: the tables of outside systems, with their files opened.
-        notices: what the operator should read when the node starts.
+        file: Holds the keys as they are written.
+        certificates: This directory holds the CA certificate, this node's certificate, and its sealed key.
+        caller_tls: Names the certificate file and key file for clients. It is None without TLS.
+        vault: Decrypts every sealed file.
+        used: Lists the referenced files whose content this configuration includes.
+        keep: Limits how much log is kept before the newest snapshot, for peers that are a little behind.
+        history: Limits how many proposals are kept after that.
+        systems: Holds the tables of outside systems, with their files loaded.
+        notices: Holds messages that the operator should read when the node starts.
     """
 
-    file: File
+    file: ConfigFile
     node_id: str
     cluster_id: str
     http: Address
@@ -81,13 +86,13 @@ class Config:
     vault: Vault
     used: Set[Path]
     timing: Timing
-    trusted_proxies: tuple[Network, ...]
+    trusted_proxies: tuple[IpNetwork, ...]
     keep: LogLimits
     history: HistoryLimits
-    read_tokens: tuple[Secret, ...]
+    read_tokens: tuple[SecretString, ...]
     hosts: frozenset[str]
-    policy: Policy
-    outbound: Outbound
+    policy: SecretPolicy
+    outbound: OutboundSection
     systems: tuple[SystemSettings, ...]
     issues: IssueSettings
     whoosh: WhooshSettings
@@ -95,63 +100,65 @@ class Config:
 
     @property
     def store_path(self) -> Path:
-        """The RocksDB directory in use; an installed snapshot has a directory of its own."""
+        """Return the RocksDB directory in use. An installed snapshot has a directory of its own."""
         return current_store_path(self.data_dir)
 
     @property
     def history_path(self) -> Path:
-        """The directory of what was proposed (cluster/storage/history.py)."""
+        """Return the directory that holds the history of proposals (cluster/storage/history.py)."""
         return self.data_dir / DIRECTORY
 
     @property
     def witness_path(self) -> Path:
-        """The file that records how far the store had synced."""
+        """Return the path of the file that records how far the store has synced."""
         return self.data_dir / "witness"
 
-    def credentials(self) -> Credentials:
-        """The certificate this node shows to the other members, with its key.
+    def load_peer_credentials(self) -> Credentials:
+        """Load the certificate that this node presents to other members, and its key.
 
         Raises:
-            Misconfigured: a file is missing or damaged, or certificate and key do not belong together.
+            Misconfigured: A file is missing or damaged, or the certificate and the key do not match.
         """
         try:
-            return certificates.read_node(self.certificates, self.vault.open(self.certificates / TLS_KEY))
+            return certificates.read_node_credentials(
+                self.certificates, self.vault.decrypt_file(self.certificates / TLS_KEY_FILE_NAME)
+            )
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"peer.certificates: {error}") from None
 
-    def caller_certificate(self, clock: Clock) -> CallerCertificate | None:
-        """The certificate this node shows to its callers, if it has one.
+    def load_caller_certificate(self, clock: Clock) -> CallerCertificate | None:
+        """Load the certificate that this node presents to clients. Return None if it has none.
 
         Raises:
-            Misconfigured: a file is missing or damaged, or certificate and key do not belong together.
+            Misconfigured: A file is missing or damaged, or the certificate and the key do not match.
         """
         try:
             return None if self.caller_tls is None else CallerCertificate(*self.caller_tls, self.vault, clock)
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"http.tls_certificate, http.tls_key: {error}") from None
 
-    def node_key(self) -> NodeKey:
-        """The key this node signs with.
+    def load_node_key(self) -> NodeKey:
+        """Load the key that this node signs with.
 
         Raises:
-            Misconfigured: it cannot be opened, or is not an Ed25519 key.
+            Misconfigured: The key cannot be decrypted, or is not an Ed25519 key.
         """
         try:
-            private = certificates.private_key(self.vault.open(self.key_path), str(self.key_path))
+            private = certificates.parse_private_key(self.vault.decrypt_file(self.key_path), str(self.key_path))
         except (SecretError, ValueError) as error:
             raise Misconfigured(f"key: {error}") from None
         if not isinstance(private, Ed25519PrivateKey):
             raise Misconfigured(f"key: expected an Ed25519 key, {self.key_path} holds another kind")
-        return NodeKey.of(private)
+        return NodeKey.from_private_key(private)
 
-    def genesis(self) -> Genesis:
-        """The genesis document.
+    def load_genesis(self) -> Genesis:
+        """Load the genesis document.
 
         Raises:
-            Misconfigured: it cannot be read, or does not match ``cluster_id``.
+            Misconfigured: The document cannot be read, or does not match ``cluster_id``.
         """
         try:
-            found = genesis_document.decode(self.genesis_path.read_bytes())
+            found = genesis_document.decode_genesis(self.genesis_path.read_bytes())
         except (OSError, Malformed) as error:
             raise Misconfigured(f"genesis: {error}") from None
         if genesis_document.cluster_id(found) != self.cluster_id:
@@ -162,41 +169,43 @@ class Config:
         return found
 
 
-def load(path: Path, environment: Mapping[str, str] | None = None, held: Config | None = None) -> Config:
-    """The configuration in ``path``, overridden by ``environment`` (by default that of the process).
+def load_config(path: Path, environment: Mapping[str, str] | None = None, held: NodeConfig | None = None) -> NodeConfig:
+    """Load the configuration in ``path``.
 
-    With ``held``, what a node runs with, only live keys are taken from the file.
+    The variables in ``environment``, by default those of the process, override it.
+
+    To reload, pass the running node's configuration as ``held``. Only live keys are then taken from the file.
 
     Raises:
-        Misconfigured: the file cannot be read, is not TOML, or has unknown keys or wrong or contradicting values; or
-            a running node would lose its last read token.
+        Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values. It
+            is also raised if a running node would lose its last read token.
     """
-    file, notices, credentials = read(path, environment, None if held is None else held.file)
-    found = configured(file, path.absolute().parent, notices, credentials=credentials)
-    if held is not None and file.http.read_tokens and found.read_tokens == NO_READER != held.read_tokens:
-        raise Misconfigured(_no_token(file))
+    file, notices, credentials = read_config_file(path, environment, None if held is None else held.file)
+    found = build_config(file, path.absolute().parent, notices, credentials=credentials)
+    if held is not None and file.http.read_tokens and found.read_tokens == UNMATCHABLE_READ_TOKENS != held.read_tokens:
+        raise Misconfigured(_format_no_token_message(file))
     return found
 
 
-def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, credentials: str = "") -> Config:
-    """What the keys of a file in ``folder`` mean.
+def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), *, credentials: str = "") -> NodeConfig:
+    """Build the node's configuration from the keys of a file in ``folder``.
 
     Args:
-        credentials: the directory where a supervisor puts secrets for this process, if it does.
+        credentials: Names the directory where a supervisor puts secrets for this process, if there is one.
 
     Raises:
-        Misconfigured: a file that a key names cannot be read, or does not hold what it should.
+        Misconfigured: A referenced file cannot be read, or has invalid content.
     """
     data, identity = folder / file.data, folder / file.identity
     tables = ((name, getattr(file, name)) for name in file.__struct_fields__)
     systems = {name: table for name, table in tables if isinstance(table, SystemSettings)}
     is_handed_over = bool(credentials) and identity.parent == Path(credentials)
-    files = Files(folder, Vault(identity, is_handed_over), used=set())
-    read_tokens = _read_tokens(files, file.http.read_tokens)
-    if read_tokens == NO_READER:
-        notices += (f"{_no_token(file)}, so this node refuses the reads that need one",)
+    files = ReferencedFiles(folder, Vault(identity, is_handed_over), used=set())
+    read_tokens = _load_read_tokens(files, file.http.read_tokens)
+    if read_tokens == UNMATCHABLE_READ_TOKENS:
+        notices += (f"{_format_no_token_message(file)}, so this node refuses the reads that need one",)
     try:
-        return Config(
+        return NodeConfig(
             file=file,
             node_id=file.node,
             cluster_id=file.cluster_id,
@@ -220,13 +229,15 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
                 ahead_max_us=file.raft.ahead_max_ms * 1000,
             ),
             trusted_proxies=tuple(map(ip_network, file.http.trusted_proxies)),
-            keep=LogLimits(entries=file.log.keep_entries, size=file.log.keep_mib * MIB),
-            history=HistoryLimits(size=file.history.keep_mib * MIB, age_us=file.history.keep_days * DAY_US),
-            read_tokens=read_tokens or (NO_READER if file.http.readers == "keys" else ()),
-            hosts=frozenset(file.http.host_names()),
-            policy=policy(files.used_path(file.policy.file)) if file.policy.file else BUILT_IN,
-            outbound=replace(file.outbound, authorities=str(files.path(file.outbound.authorities) or "")),
-            systems=tuple(opened(system, name, folder, files.secret) for name, system in systems.items()),
+            keep=LogLimits(entries=file.log.keep_entries, size=file.log.keep_mib * BYTES_PER_MIB),
+            history=HistoryLimits(size=file.history.keep_mib * BYTES_PER_MIB, age_us=file.history.keep_days * DAY_US),
+            read_tokens=read_tokens or (UNMATCHABLE_READ_TOKENS if file.http.readers == "keys" else ()),
+            hosts=frozenset(file.http.parse_host_names()),
+            policy=policy(files.resolve_and_mark_used(file.policy.file)) if file.policy.file else BUILT_IN,
+            outbound=replace(file.outbound, authorities=str(files.resolve_path(file.outbound.authorities) or "")),
+            systems=tuple(
+                resolve_file_references(system, name, folder, files.read_secret) for name, system in systems.items()
+            ),
             issues=file.issues.load(files),
             whoosh=file.whoosh.load(files),
             notices=(*notices, *(notice for system in systems.values() for notice in system.startup_warnings())),
@@ -235,24 +246,27 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
         raise Misconfigured(error.reason) from None
 
 
-def _read_tokens(files: Files, name: str) -> tuple[Secret, ...]:
-    """The words of a sealed file, without lines that begin with ``#``. If no file is named, reads are open."""
-    lines = files.secret("http.read_tokens", name).splitlines()
+def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, ...]:
+    """Load the tokens from a sealed file, skipping lines that begin with ``#``.
+
+    If no file is named, reads need no token.
+    """
+    lines = files.read_secret("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())
-    return tuple(map(Secret, found)) or (NO_READER if name else ())
+    return tuple(map(SecretString, found)) or (UNMATCHABLE_READ_TOKENS if name else ())
 
 
-def _no_token(file: File) -> str:
+def _format_no_token_message(file: ConfigFile) -> str:
     return f"http.read_tokens: {file.http.read_tokens} holds no token"
 
 
-def policy(path: Path) -> Policy:
-    """The policy in a file (docs/reference/policy.md).
+def policy(path: Path) -> SecretPolicy:
+    """Load the policy from a file (docs/reference/policy.md).
 
     Raises:
-        Misconfigured: the file cannot be read, or does not hold a policy.
+        Misconfigured: The file cannot be read, or does not hold a policy.
     """
     try:
-        return policies.decode(read_toml(path))
+        return policies.decode_policy(read_toml(path))
     except Malformed as error:
         raise Misconfigured(f"{path}: {error}") from None

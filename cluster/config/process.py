@@ -1,4 +1,7 @@
-"""Environment variables that are not keys of `swoosh.toml`: a node without a file, fault injection, child processes."""
+"""Reads the environment variables that are not keys of `swoosh.toml`.
+
+They configure a node without a file, fault injection, and child processes.
+"""
 
 from __future__ import annotations
 
@@ -8,19 +11,19 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.config.node import Config, load
-from cluster.config.reader import CLOCK_OFFSET_FILE, FAILPOINT, V1_VARIABLES
+from cluster.config.node import NodeConfig, load_config
+from cluster.config.reader import CLOCK_OFFSET_FILE_VARIABLE, FAILPOINT_VARIABLE, V1_VARIABLE_KEYS
 from cluster.config.values import Address, Misconfigured, is_listen_address, parse_address
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, ShiftedClock, SystemClock
 
-_INSECURE = "SWOOSH_INSECURE_SIGNERS"
+_INSECURE_SIGNERS_VARIABLE = "SWOOSH_INSECURE_SIGNERS"
 
 
-class SingleNode(NamedTuple):
-    """What the variables of v1.0.0 ask for if no file is given: a cluster of one node.
+class SingleNodeOptions(NamedTuple):
+    """Holds the options of a one-node cluster, which the variables of v1.0.0 configure if no file is given.
 
-    ``insecure`` is used at the first start only: the new cluster then accepts unsigned proposals.
+    ``insecure`` is used at the first start only. The new cluster then accepts unsigned proposals.
     """
 
     listen: Address
@@ -29,35 +32,37 @@ class SingleNode(NamedTuple):
     insecure: bool
 
 
-def single_node(variables: Mapping[str, str] = os.environ) -> SingleNode:
-    """Read SWOOSH_LISTEN_ADDR, SWOOSH_WAL_DIR and SWOOSH_SNAPSHOT_DIR; the paths become absolute.
+def read_single_node_options(variables: Mapping[str, str] = os.environ) -> SingleNodeOptions:
+    """Read SWOOSH_LISTEN_ADDR, SWOOSH_WAL_DIR and SWOOSH_SNAPSHOT_DIR, and make the paths absolute.
 
     Raises:
-        Misconfigured: one of them is missing or wrong.
+        Misconfigured: One of the variables is missing or invalid.
     """
-    missing = [name for name in V1_VARIABLES if not variables.get(name)]
+    missing = [name for name in V1_VARIABLE_KEYS if not variables.get(name)]
     if missing:
         raise Misconfigured(
-            f"{', '.join(missing)} not set: give --config FILE, or set all of {', '.join(V1_VARIABLES)} "
+            f"{', '.join(missing)} not set: give --config FILE, or set all of {', '.join(V1_VARIABLE_KEYS)} "
             "for a single node (development)"
         )
-    listen, data, snapshots = (variables[name] for name in V1_VARIABLES)
+    listen, data, snapshots = (variables[name] for name in V1_VARIABLE_KEYS)
     if not is_listen_address(listen):
         raise Misconfigured(f"SWOOSH_LISTEN_ADDR: expected host:port or :port, got {listen[:80]!r}")
-    insecure = variables.get(_INSECURE, "") or "0"
+    insecure = variables.get(_INSECURE_SIGNERS_VARIABLE, "") or "0"
     if insecure not in ("0", "1"):
-        raise Misconfigured(f"{_INSECURE}: expected 1 or 0, got {insecure[:80]!r}")
-    return SingleNode(parse_address(listen), Path(data).absolute(), Path(snapshots).absolute(), insecure == "1")
+        raise Misconfigured(f"{_INSECURE_SIGNERS_VARIABLE}: expected 1 or 0, got {insecure[:80]!r}")
+    return SingleNodeOptions(parse_address(listen), Path(data).absolute(), Path(snapshots).absolute(), insecure == "1")
 
 
-def load_single_node(path: Path, asked: SingleNode, variables: Mapping[str, str] = os.environ) -> Config:
-    """The configuration of a single node. Its data lie beside ``path``, one level below SWOOSH_WAL_DIR.
+def load_single_node_config(
+    path: Path, asked: SingleNodeOptions, variables: Mapping[str, str] = os.environ
+) -> NodeConfig:
+    """Load the configuration of a single node. Its data is stored beside ``path``, one level below SWOOSH_WAL_DIR.
 
     Raises:
-        Misconfigured: as ``load``.
+        Misconfigured: The configuration is invalid, as for ``load_config``.
     """
-    others = {name: value for name, value in variables.items() if name != _INSECURE}
-    return load(path, others | {"SWOOSH_WAL_DIR": str(path.parent), "SWOOSH_SNAPSHOT_DIR": str(asked.snapshots)})
+    others = {name: value for name, value in variables.items() if name != _INSECURE_SIGNERS_VARIABLE}
+    return load_config(path, others | {"SWOOSH_WAL_DIR": str(path.parent), "SWOOSH_SNAPSHOT_DIR": str(asked.snapshots)})
 
 
 def arm_failpoints(variables: Mapping[str, str] = os.environ) -> None:
@@ -66,32 +71,32 @@ def arm_failpoints(variables: Mapping[str, str] = os.environ) -> None:
     Raises:
         Misconfigured: the variable has another form.
     """
-    text = variables.get(FAILPOINT, "")
+    text = variables.get(FAILPOINT_VARIABLE, "")
     if not text:
         return
     name, _, nth = text.rpartition(":")
     if not name or not nth.isdecimal() or int(nth) < 1:
-        raise Misconfigured(f"{FAILPOINT}: expected name:nth with nth from 1, got {text[:80]!r}")
-    exits.arm(name, int(nth), lambda: os.kill(os.getpid(), signal.SIGKILL))
+        raise Misconfigured(f"{FAILPOINT_VARIABLE}: expected name:nth with nth from 1, got {text[:80]!r}")
+    exits.arm_failpoint(name, int(nth), lambda: os.kill(os.getpid(), signal.SIGKILL))
 
 
-def system_clock(variables: Mapping[str, str] = os.environ) -> Clock:
-    """The machine's clock, shifted by the milliseconds in the file that SWOOSH_CLOCK_OFFSET_FILE names, if it is set.
+def create_system_clock(variables: Mapping[str, str] = os.environ) -> Clock:
+    """Return the machine's clock. If SWOOSH_CLOCK_OFFSET_FILE is set, shift the clock by the milliseconds in that file.
 
     The file is read each time the clock is, so a test can move the clock of a running node. While the file cannot be
     read, the offset is zero.
     """
-    name = variables.get(CLOCK_OFFSET_FILE, "")
-    return ShiftedClock(lambda: _offset_us(Path(name))) if name else SystemClock()
+    name = variables.get(CLOCK_OFFSET_FILE_VARIABLE, "")
+    return ShiftedClock(lambda: _read_clock_offset_us(Path(name))) if name else SystemClock()
 
 
-def _offset_us(path: Path) -> int:
+def _read_clock_offset_us(path: Path) -> int:
     try:
         return int(path.read_text(encoding="ascii")) * 1_000
     except (OSError, ValueError):
         return 0
 
 
-def inherited(*names: str) -> dict[str, str]:
-    """Those of the named variables that are set, for the environment of a child process."""
+def copy_env_variables(*names: str) -> dict[str, str]:
+    """Return those of the named environment variables that are set, for passing to a child process."""
     return {name: os.environ[name] for name in names if name in os.environ}

@@ -13,94 +13,110 @@ from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
-from cluster.config.file import File
-from cluster.config.keys import PREFIX, Key, declared, is_section, live, tables
+from cluster.config.file import ConfigFile
+from cluster.config.keys import (
+    ENV_VARIABLE_PREFIX,
+    ConfigKey,
+    is_marked_live,
+    is_section,
+    list_config_tables,
+    split_annotated_type,
+)
 from cluster.config.values import Misconfigured
 from swoosh import limits
 from swoosh import text as text_file
 
-FAILPOINT = PREFIX + "FAILPOINT"
-CLOCK_OFFSET_FILE = PREFIX + "CLOCK_OFFSET_FILE"
-V1_VARIABLES = {"SWOOSH_LISTEN_ADDR": "http.listen", "SWOOSH_WAL_DIR": "data", "SWOOSH_SNAPSHOT_DIR": "snapshots"}
-"""Variables of v1.0.0, and the keys they set."""
-_V1_DATABASE = "SWOOSH_DATABASE_DB_"
-_CREDENTIALS = "CREDENTIALS_DIRECTORY"
-"""Where systemd puts what `LoadCredential` names."""
-_OTHER_PROGRAMS = frozenset({FAILPOINT, "SWOOSH_ENDPOINTS", "SWOOSH_TOKEN"})
+FAILPOINT_VARIABLE = ENV_VARIABLE_PREFIX + "FAILPOINT"
+CLOCK_OFFSET_FILE_VARIABLE = ENV_VARIABLE_PREFIX + "CLOCK_OFFSET_FILE"
+V1_VARIABLE_KEYS = {"SWOOSH_LISTEN_ADDR": "http.listen", "SWOOSH_WAL_DIR": "data", "SWOOSH_SNAPSHOT_DIR": "snapshots"}
+"""Maps each environment variable of v1.0.0 to the configuration key that it sets."""
+_V1_DATABASE_VARIABLE_PREFIX = "SWOOSH_DATABASE_DB_"
+_CREDENTIALS_DIRECTORY_VARIABLE = "CREDENTIALS_DIRECTORY"
+"""This variable names the directory where systemd puts the files of `LoadCredential`."""
+_NON_CONFIG_VARIABLES = frozenset({FAILPOINT_VARIABLE, "SWOOSH_ENDPOINTS", "SWOOSH_TOKEN"})
 
-S = TypeVar("S", bound=msgspec.Struct)
+StructT = TypeVar("StructT", bound=msgspec.Struct)
 
 
-class Found(NamedTuple):
-    """What was read, notices for the operator, and the directory where a supervisor puts secrets, if it does."""
+class ParsedConfigFile(NamedTuple):
+    """Holds the parsed file, notices for the operator, and the directory where a supervisor puts secrets, if there
+    is one.
+    """
 
-    file: File
+    file: ConfigFile
     notices: tuple[str, ...]
     credentials: str
 
 
-def read(path: Path, environment: Mapping[str, str] | None, held: File | None = None) -> Found:
-    """The file, overridden by ``environment`` (by default that of the process). With ``held``, what a node runs with,
-    only live keys are taken from the file.
+def read_config_file(
+    path: Path, environment: Mapping[str, str] | None, held: ConfigFile | None = None
+) -> ParsedConfigFile:
+    """Read and validate the file. The variables in ``environment``, by default those of the process, override it.
+
+    To reload, pass the running node's file as ``held``. Only live keys are then taken from the new file.
 
     Raises:
-        Misconfigured: the file cannot be read, is not TOML, or has unknown keys or wrong or contradicting values.
+        Misconfigured: The file cannot be read, is not TOML, or has unknown keys or invalid or contradictory values.
     """
     variables = os.environ if environment is None else environment
     document = read_toml(path)
-    notices = tuple(_override(document, variables))
-    faults = list(_faults(document, File))
+    notices = tuple(_apply_env_overrides(document, variables))
+    faults = list(_find_key_errors(document, ConfigFile))
     if faults:
-        places = {key.name: name for name, key in _overriding().items() if variables.get(name)}
+        places = {key.name: name for name, key in _map_variables_to_keys().items() if variables.get(name)}
         raise Misconfigured("\n".join(f"{places.get(fault.partition(':')[0], path)}: {fault}" for fault in faults))
-    file = msgspec.convert(document, File)
+    file = msgspec.convert(document, ConfigFile)
     if faults := list(file.faults()):
         raise Misconfigured("\n".join(faults))
-    return Found(file if held is None else _with_live_keys(held, file), notices, variables.get(_CREDENTIALS, ""))
+    return ParsedConfigFile(
+        file if held is None else _merge_live_keys(held, file),
+        notices,
+        variables.get(_CREDENTIALS_DIRECTORY_VARIABLE, ""),
+    )
 
 
 def read_toml(path: Path) -> dict[str, Any]:
-    """The tables of a TOML file.
+    """Read and parse a TOML file.
 
     Raises:
-        Misconfigured: it cannot be read, or is not TOML.
+        Misconfigured: The file cannot be read, or is not TOML.
     """
     try:
-        return text_file.parse_toml(text_file.decode(path.read_bytes()))
+        return text_file.parse_toml(text_file.decode_text_file(path.read_bytes()))
     except (OSError, ValueError) as error:
-        raise Misconfigured(f"{path}: {text_file.why(error)}") from None
+        raise Misconfigured(f"{path}: {text_file.describe_read_error(error)}") from None
 
 
 @cache
-def _overriding() -> Mapping[str, Key]:
-    """The variables that override the file, each with its key."""
-    keys = {key.name: key for table in tables() for key in table.keys}
-    earlier = {name: keys[key] for name, key in V1_VARIABLES.items()}
+def _map_variables_to_keys() -> Mapping[str, ConfigKey]:
+    """Map each environment variable that overrides the file to its configuration key."""
+    keys = {key.name: key for table in list_config_tables() for key in table.keys}
+    earlier = {name: keys[key] for name, key in V1_VARIABLE_KEYS.items()}
     return {key.variable: key for key in keys.values() if key.variable} | earlier
 
 
-def _override(document: dict[str, Any], variables: Mapping[str, str]) -> Iterator[str]:
+def _apply_env_overrides(document: dict[str, Any], variables: Mapping[str, str]) -> Iterator[str]:
     """Put the values of variables into the document, and yield a notice for each variable that sets nothing.
 
     An unknown variable is not an error, because orchestrators add variables of their own.
     """
-    overrides = _overriding()
+    overrides = _map_variables_to_keys()
     for name, text in sorted(variables.items()):
-        if not text and (name in overrides or name == CLOCK_OFFSET_FILE):  # Compose makes it of ${NAME:-}
+        if not text and (name in overrides or name == CLOCK_OFFSET_FILE_VARIABLE):  # Compose makes it of ${NAME:-}
             yield f"{name} is empty and overrides nothing"
         elif name in overrides:
             key = overrides[name]
             is_number = key.type == "integer" and text.isdecimal() and len(text) <= limits.INTEGER_DIGITS_MAX
-            _set(document, key.name.split("."), int(text) if is_number else text)
-        elif name == CLOCK_OFFSET_FILE:
+            _set_nested_value(document, key.name.split("."), int(text) if is_number else text)
+        elif name == CLOCK_OFFSET_FILE_VARIABLE:
             yield f"{name}: the wall clock of this node is shifted by what {text[:80]} says; never in production"
-        elif name.startswith(_V1_DATABASE):
+        elif name.startswith(_V1_DATABASE_VARIABLE_PREFIX):
             yield f"{name} is accepted and ignored: SWOOSH needs no database"
-        elif name.startswith(PREFIX) and name not in _OTHER_PROGRAMS:
+        elif name.startswith(ENV_VARIABLE_PREFIX) and name not in _NON_CONFIG_VARIABLES:
             yield f"{name} is not a setting of SWOOSH and is ignored"
 
 
-def _set(table: Any, path: list[str], value: str | int) -> None:
+def _set_nested_value(table: Any, path: list[str], value: str | int) -> None:
     *sections, name = path
     for section in sections:
         table = table.setdefault(section, {})
@@ -109,16 +125,18 @@ def _set(table: Any, path: list[str], value: str | int) -> None:
     table[name] = value
 
 
-def _faults(table: Mapping[str, Any], section: type[msgspec.Struct], prefix: str = "") -> Iterator[str]:
-    """Every key that is missing, unknown, or has a value of the wrong type or out of bounds."""
+def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], prefix: str = "") -> Iterator[str]:
+    """Yield an error for every key that is missing or unknown, or whose value has the wrong type or is out of
+    bounds.
+    """
     fields = {field.name: field for field in msgspec.structs.fields(section)}
     yield from (f"{prefix}{name}: missing" for name, field in fields.items() if field.required and name not in table)
     for name, value in table.items():
         key = prefix + name
         if name not in fields:
             yield f"unknown key {key}; known here: {', '.join(fields)}"
-        elif is_section(kind := declared(fields[name].type)[0]) and isinstance(value, dict):
-            yield from _faults(value, kind, f"{key}.")
+        elif is_section(kind := split_annotated_type(fields[name].type)[0]) and isinstance(value, dict):
+            yield from _find_key_errors(value, kind, f"{key}.")
         else:
             try:
                 msgspec.convert(value, fields[name].type)
@@ -126,14 +144,14 @@ def _faults(table: Mapping[str, Any], section: type[msgspec.Struct], prefix: str
                 yield f"{key}: {error}"
 
 
-def _with_live_keys(held: S, found: S) -> S:
-    """``held`` with the live keys and tables of ``found``."""
+def _merge_live_keys(held: StructT, found: StructT) -> StructT:
+    """Return a copy of ``held`` whose live keys and tables are taken from ``found``."""
     changes = {}
     for field in msgspec.structs.fields(held):
-        kind, metas = declared(field.type)
+        kind, metas = split_annotated_type(field.type)
         old, new = getattr(held, field.name), getattr(found, field.name)
-        if live(metas):
+        if is_marked_live(metas):
             changes[field.name] = new
         elif is_section(kind):
-            changes[field.name] = _with_live_keys(old, new)
+            changes[field.name] = _merge_live_keys(old, new)
     return msgspec.structs.replace(held, **changes)

@@ -1,4 +1,4 @@
-"""The `swoosh.toml` that `swoosh init` writes for each node: only keys without a default."""
+"""Renders the `swoosh.toml` that `swoosh init` writes for each node. It contains only keys without a default."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from cluster.config.values import Address, format_address
 
-_TEMPLATE = """\
+_CONFIG_TEMPLATE = """\
 # One node of a SWOOSH cluster. docs/configuration.md has all keys with their defaults. A variable overrides a key:
 # http.listen is SWOOSH_HTTP_LISTEN.
 node = "{node}"
@@ -25,14 +25,14 @@ listen = "{peer}"
 [members]
 {members}
 """
-_INSECURE = """\
+_INSECURE_WHOOSH_KEYS = """\
 # Made with --insecure-signers: callers without a token have these roles. Never use this in production.
 anonymous = ["agent", "developer", "service"]
 agents = ["127.0.0.1:9100"]  # where `swoosh simulate agent` listens
 """
 
 
-def render(
+def render_config_file(
     *,
     node: str,
     cluster_id: str,
@@ -43,13 +43,17 @@ def render(
     replaces: str = "",
     private: bool = False,
 ) -> str:
-    """The file of a node that lives in ``DIR/<node>/``, beside ``genesis.json`` and ``license.json`` in ``DIR``.
+    """Render the configuration file of a node that lives in ``DIR/<node>/``.
 
-    With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a WHOOSH.
-    Only admins and invited keys may read from a ``private`` node.
+    ``genesis.json`` and ``license.json`` are in ``DIR``.
+
+    With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a WHOOSH. Only
+    admins and invited keys may read from a ``private`` node.
     """
-    whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (_INSECURE if insecure else "")
-    text = _TEMPLATE.format(
+    whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (
+        _INSECURE_WHOOSH_KEYS if insecure else ""
+    )
+    text = _CONFIG_TEMPLATE.format(
         node=node,
         cluster_id=cluster_id,
         http=format_address(http),

@@ -7,60 +7,60 @@ from bisect import bisect_left
 import msgspec
 from msgspec.structs import replace
 
-BOUNDS_MS = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 60_000)
+LATENCY_BUCKETS_MS = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 60_000)
 
 
-class Calls(msgspec.Struct, frozen=True):
-    """Calls since a node's start, or a sum of several nodes' calls.
+class CallStats(msgspec.Struct, frozen=True):
+    """Counts the calls since one node's start, or sums the calls of several nodes.
 
     Attributes:
-        failed: how many failed.
-        took: counts the calls by `BOUNDS_MS`, with one more place for those beyond.
-        start: a name for this start of the node. Empty for a sum, and for a node without a WHOOSH.
-        untold: how many changes WHOOSH did not take, although they were made here.
-        left_to_whoosh: how many calls only WHOOSH could answer, although their part was switched.
+        failed: Counts the failed calls.
+        took: Counts the calls in each of `LATENCY_BUCKETS_MS`, with one more bucket for slower calls.
+        start: Identifies this start of the node. It is empty for a sum, and for a node without a WHOOSH.
+        untold: Counts the changes that SWOOSH made but WHOOSH did not accept.
+        left_to_whoosh: Counts the calls that only WHOOSH could answer, although their part was switched.
     """
 
     failed: int = 0
-    took: tuple[int, ...] = (0,) * (len(BOUNDS_MS) + 1)
+    took: tuple[int, ...] = (0,) * (len(LATENCY_BUCKETS_MS) + 1)
     start: str = ""
     untold: int = 0
     left_to_whoosh: int = 0
 
     @property
-    def answered(self) -> int:
-        """All calls, failed ones included."""
+    def call_count(self) -> int:
+        """Return the number of all calls, including failed ones."""
         return sum(self.took)
 
-    def and_one(self, milliseconds: float, *, failed: bool) -> Calls:
-        """The counts with one more call added."""
-        place = bisect_left(BOUNDS_MS, milliseconds)
+    def with_call_added(self, milliseconds: float, *, failed: bool) -> CallStats:
+        """Return a copy of the counts with one more call added."""
+        place = bisect_left(LATENCY_BUCKETS_MS, milliseconds)
         took = tuple(count + (at == place) for at, count in enumerate(self.took))
         return replace(self, failed=self.failed + failed, took=took)
 
-    def __add__(self, other: Calls) -> Calls:
-        return Calls(
+    def __add__(self, other: CallStats) -> CallStats:
+        return CallStats(
             failed=self.failed + other.failed,
             took=tuple(a + b for a, b in zip(self.took, other.took, strict=True)),
             untold=self.untold + other.untold,
             left_to_whoosh=self.left_to_whoosh + other.left_to_whoosh,
         )
 
-    def since(self, before: Calls) -> Calls:
-        """How many calls came after ``before``, which the same start of the same node counted, and how they went."""
-        return Calls(self.failed - before.failed, tuple(a - b for a, b in zip(self.took, before.took, strict=True)))
+    def subtract_earlier(self, before: CallStats) -> CallStats:
+        """Return the counts of the calls since ``before``, which must come from the same start of the same node."""
+        return CallStats(self.failed - before.failed, tuple(a - b for a, b in zip(self.took, before.took, strict=True)))
 
     @property
     def failed_percent(self) -> int:
-        """How many failed, rounded up."""
-        return -(-100 * self.failed // max(1, self.answered))
+        """Return the percentage of failed calls, rounded up."""
+        return -(-100 * self.failed // max(1, self.call_count))
 
     @property
     def p99_ms(self) -> int:
-        """The 99th percentile of latency, rounded up to the next of `BOUNDS_MS`."""
-        rest = self.answered
-        for count, bound in zip(self.took, (*BOUNDS_MS, 10 * BOUNDS_MS[-1]), strict=True):
+        """Return the 99th percentile of latency, rounded up to the next of `LATENCY_BUCKETS_MS`."""
+        rest = self.call_count
+        for count, bound in zip(self.took, (*LATENCY_BUCKETS_MS, 10 * LATENCY_BUCKETS_MS[-1]), strict=True):
             rest -= count
-            if 100 * rest <= self.answered:
+            if 100 * rest <= self.call_count:
                 return bound
         return 0

@@ -15,12 +15,12 @@ from msgspec.structs import replace
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.from_whoosh import legacy
-from cluster.from_whoosh.event import Event
-from cluster.from_whoosh.parts import PARTS, PartName
+from cluster.from_whoosh.event import MirroredEvent
+from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
 from cluster.http import responses
 from cluster.http.whoosh import briefs, councils, issues, results, teams, webhooks
-from cluster.http.whoosh.results import Ending
-from cluster.http.whoosh.unserved import ROUTES
+from cluster.http.whoosh.results import ReportedTaskOutcome
+from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX, WhooshSettings
 from swoosh import limits
@@ -28,8 +28,8 @@ from swoosh.errors import Malformed
 from swoosh.hashing import digest
 
 
-class Mirrored(NamedTuple):
-    """A copy of a request, and when it arrived in milliseconds since 1970."""
+class MirroredRequest(NamedTuple):
+    """Holds a copy of a request, and its arrival time in milliseconds since 1970."""
 
     at_ms: int
     method: str
@@ -37,107 +37,134 @@ class Mirrored(NamedTuple):
     body: bytes
 
     @property
-    def changes_projects(self) -> bool:
-        """Whether it may change a project: reads and reports of agents do not."""
-        return self.method not in responses.READS and not self.path.startswith("/api/v1/agents/")
+    def may_change_projects(self) -> bool:
+        """Return whether the request may change a project. Reads and agents' reports cannot."""
+        return self.method not in responses.READ_METHODS and not self.path.startswith("/api/v1/agents/")
 
 
-def event_of(mirrored: Mirrored, whoosh: WhooshSettings) -> Event | None:
-    """The transition that a request asks for; None if SWOOSH changes nothing for such a request either.
+def translate_request(mirrored: MirroredRequest, whoosh: WhooshSettings) -> MirroredEvent | None:
+    """Translate a request into an event. Return None if SWOOSH also changes nothing for such a request.
 
     Raises:
-        Malformed: there is none, for the reason given.
+        Malformed: No transition corresponds to the request. The message gives the reason.
     """
     path = mirrored.path.partition("?")[0]
-    for pattern, read in _ROUTES:
-        found = re.fullmatch(pattern, path)
-        if found is not None and mirrored.method == "POST":
-            said = lenient.parse(mirrored.body)
-            event = read(whoosh, mirrored.at_ms, unquote(found["id"]) if "id" in found.groupdict() else "", said)
-            return event and replace(event, at_ms=mirrored.at_ms, request=f"POST {path[:200]}", part=_part(event))
-    reason, _ = ROUTES.get((mirrored.method, path), (f"there is no route {mirrored.method} {path[:80]}", ""))
+    for pattern, read in _EVENT_BUILDERS_BY_PATH:
+        path_match = re.fullmatch(pattern, path)
+        if path_match is not None and mirrored.method == "POST":
+            fields = lenient.parse(mirrored.body)
+            event = read(
+                whoosh, mirrored.at_ms, unquote(path_match["id"]) if "id" in path_match.groupdict() else "", fields
+            )
+            return event and replace(
+                event, at_ms=mirrored.at_ms, request=f"POST {path[:200]}", part=_find_event_part(event)
+            )
+    reason, _ = UNSERVED_ROUTES.get((mirrored.method, path), (f"there is no route {mirrored.method} {path[:80]}", ""))
     raise Malformed(reason)
 
 
-def _part(event: Event) -> PartName:
-    """The part of WHOOSH that makes such a change."""
+def _find_event_part(event: MirroredEvent) -> PartName:
+    """Return the part of WHOOSH that makes this kind of change."""
     region = event.transition.partition("_")[0].lower()
-    return next((part for part in PARTS if part == region), "council")
+    return next((part for part in WHOOSH_PARTS if part == region), "council")
 
 
-_Said = Mapping[str, Any]
+_BodyFields = Mapping[str, Any]
 
 
-def _council(whoosh: WhooshSettings, now_ms: int, _: str, said: _Said) -> Event:
-    wanted = councils.opportunity(whoosh, now_ms, said)
+def _build_council_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _BodyFields) -> MirroredEvent:
+    wanted = councils.parse_council_request(whoosh, now_ms, said)
     given = lenient.get_text(said, "council_id", "project_id", "id")
     name = given or lenient.get_text(said, "project_name", "name")
     where = (wanted.repository,) if wanted.repository and not given else ()
-    return Event("COUNCIL_PROFILES_LOADED", councils.created(name, wanted).inputs, project=name, repositories=where)
-
-
-def _project(whoosh: WhooshSettings, now_ms: int, named: str, said: _Said) -> Event:
-    return replace(_council(whoosh, now_ms, named, said), transition="PROJECT_CREATED")
-
-
-def _role(_: WhooshSettings, __: int, council: str, said: _Said) -> Event:
-    role, agent = lenient.get_text(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX), _agent(said)
-    return Event("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, PREFIX + agent, council)
-
-
-def _claim(_: WhooshSettings, __: int, task: str, said: _Said) -> Event:
-    return Event("EXECUTION_TASK_CLAIMED", {"task": legacy.task_name(task)}, PREFIX + _agent(said), task=task)
-
-
-def _complete(_: WhooshSettings, __: int, task: str, said: _Said) -> Event:
-    inputs, principal, ending = {"task": legacy.task_name(task)}, PREFIX + _agent(said), results.ending(said)
-    if ending is not Ending.COMPLETED:
-        return Event("EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is Ending.FAILED)
-    inputs["evidence"], result = results.evidence(said), legacy.result_hash(lenient.get_text(said, "result"))
-    return Event("EXECUTION_TASK_COMPLETED", inputs, principal, task=task, result=result)
-
-
-def _submit(_: WhooshSettings, __: int, team: str, said: _Said) -> Event:
-    inputs = {"plan_hash": digest("legacy-plan", "none"), "artifacts": teams.artifacts(said)}
-    return Event("EXECUTION_SUBMITTED", inputs, PREFIX + _agent(said), team)
-
-
-def _ingest(_: WhooshSettings, __: int, ___: str, said: _Said) -> Event:
-    """Only the issue is compared, since WHOOSH lists no other sources."""
-    issue = issues.read(said)
-    return Event(
-        "INGESTION_SOURCES_RESOLVED",
-        {"sources": [issue.address] if issue and issue.address else []},
-        project=lenient.get_text(said, "project_id", "council_id", "project"),
-        repositories=issues.repositories(said),
-        issue=legacy.compared_details(issue.labels, issue.priority) if issue else None,
+    return MirroredEvent(
+        "COUNCIL_PROFILES_LOADED", councils.build_creation_intent(name, wanted).inputs, project=name, repositories=where
     )
 
 
-def _webhook(whoosh: WhooshSettings, now_ms: int, _: str, said: _Said) -> Event | None:
+def _build_project_event(whoosh: WhooshSettings, now_ms: int, named: str, said: _BodyFields) -> MirroredEvent:
+    return replace(_build_council_event(whoosh, now_ms, named, said), transition="PROJECT_CREATED")
+
+
+def _build_role_claim_event(_: WhooshSettings, __: int, council: str, said: _BodyFields) -> MirroredEvent:
+    role, agent = lenient.get_text(said, "role_name", "role", max_chars=limits.NAME_CHARS_MAX), _read_agent_id(said)
+    return MirroredEvent("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, PREFIX + agent, council)
+
+
+def _build_task_claim_event(_: WhooshSettings, __: int, task: str, said: _BodyFields) -> MirroredEvent:
+    return MirroredEvent(
+        "EXECUTION_TASK_CLAIMED", {"task": legacy.derive_task_name(task)}, PREFIX + _read_agent_id(said), task=task
+    )
+
+
+def _build_completion_event(_: WhooshSettings, __: int, task: str, said: _BodyFields) -> MirroredEvent:
+    inputs, principal, ending = (
+        {"task": legacy.derive_task_name(task)},
+        PREFIX + _read_agent_id(said),
+        results.parse_task_outcome(said),
+    )
+    if ending is not ReportedTaskOutcome.COMPLETED:
+        return MirroredEvent(
+            "EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is ReportedTaskOutcome.FAILED
+        )
+    inputs["evidence"], result = (
+        results.choose_evidence_reference(said),
+        legacy.hash_result_text(lenient.get_text(said, "result")),
+    )
+    return MirroredEvent("EXECUTION_TASK_COMPLETED", inputs, principal, task=task, result=result)
+
+
+def _build_submission_event(_: WhooshSettings, __: int, team: str, said: _BodyFields) -> MirroredEvent:
+    inputs = {"plan_hash": digest("legacy-plan", "none"), "artifacts": teams.parse_artifact_hashes(said)}
+    return MirroredEvent("EXECUTION_SUBMITTED", inputs, PREFIX + _read_agent_id(said), team)
+
+
+def _build_ingestion_event(_: WhooshSettings, __: int, ___: str, said: _BodyFields) -> MirroredEvent:
+    """Build the event for an ingested issue. Only the issue is compared, since WHOOSH lists no other sources."""
+    issue = issues.parse_issue(said)
+    return MirroredEvent(
+        "INGESTION_SOURCES_RESOLVED",
+        {"sources": [issue.address] if issue and issue.address else []},
+        project=lenient.get_text(said, "project_id", "council_id", "project"),
+        repositories=issues.list_repository_urls(said),
+        issue=legacy.build_issue_details(issue.labels, issue.priority) if issue else None,
+    )
+
+
+def _build_webhook_event(whoosh: WhooshSettings, now_ms: int, _: str, said: _BodyFields) -> MirroredEvent | None:
     event = WEBHOOK_READERS["gitea"].read_event(LenientJson(said))
-    if briefs.is_brief(event):
-        inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
-        where = issues.repositories(said)
-        return Event("PROJECT_CREATED", inputs, project=briefs.project_of(event), repositories=where)
-    return _ingest(whoosh, now_ms, "", said) if event.is_open and webhooks.TASK in event.labels else None
+    if briefs.is_design_brief(event):
+        inputs = councils.build_creation_intent(
+            briefs.derive_brief_project_id(event), briefs.build_brief_council(whoosh, now_ms, event)
+        ).inputs
+        where = issues.list_repository_urls(said)
+        return MirroredEvent(
+            "PROJECT_CREATED", inputs, project=briefs.derive_brief_project_id(event), repositories=where
+        )
+    return (
+        _build_ingestion_event(whoosh, now_ms, "", said)
+        if event.is_open and webhooks.GITEA_TASK_LABEL in event.labels
+        else None
+    )
 
 
-def _agent(said: _Said) -> str:
+def _read_agent_id(said: _BodyFields) -> str:
     agent = lenient.get_text(said, "agent_id", "agent", "id", "agent_name", max_chars=limits.NAME_CHARS_MAX)
     if not agent:
         raise Malformed("the request names no agent")
     return agent
 
 
-_ROUTES: tuple[tuple[str, Callable[[WhooshSettings, int, str, _Said], Event | None]], ...] = (
-    ("/api/v1/projects", _project),
-    ("/api/v1/opportunities/council", _council),
-    ("/api/v1/councils/(?P<id>[^/]+)/claims", _role),
-    ("/api/v1/tasks/ingest", _ingest),
-    ("/api/v1/tasks/(?P<id>[^/]+)/claim", _claim),
-    ("/api/v1/tasks/(?P<id>[^/]+)/complete", _complete),
-    ("/api/v1/teams/(?P<id>[^/]+)/submissions", _submit),
-    ("/webhooks/gitea", _webhook),
+_EVENT_BUILDERS_BY_PATH: tuple[
+    tuple[str, Callable[[WhooshSettings, int, str, _BodyFields], MirroredEvent | None]], ...
+] = (
+    ("/api/v1/projects", _build_project_event),
+    ("/api/v1/opportunities/council", _build_council_event),
+    ("/api/v1/councils/(?P<id>[^/]+)/claims", _build_role_claim_event),
+    ("/api/v1/tasks/ingest", _build_ingestion_event),
+    ("/api/v1/tasks/(?P<id>[^/]+)/claim", _build_task_claim_event),
+    ("/api/v1/tasks/(?P<id>[^/]+)/complete", _build_completion_event),
+    ("/api/v1/teams/(?P<id>[^/]+)/submissions", _build_submission_event),
+    ("/webhooks/gitea", _build_webhook_event),
 )
-"""A path, and what reads such a request."""
+"""Pairs each path pattern with the function that builds the event for such a request."""

@@ -1,8 +1,8 @@
-"""A mirrored request of WHOOSH as the transition it stands for, and the shadow project that it is applied to.
+"""Represents a mirrored WHOOSH request as a transition, and applies it to a shadow project.
 
-WHOOSH knows no phases, and nobody votes, ingests or provisions for a shadow project. So each event finds its project in
-the phase that it needs, with all agents present and windows open. All other rules are those of the statechart: they
-decide whether SWOOSH would have accepted the request, and what it would have changed.
+WHOOSH has no phases, and nobody votes, ingests or provisions for a shadow project. So before each event, the project is
+put in the phase that the event needs, with all agents present and all windows open. All other rules are those of the
+statechart. They decide whether SWOOSH would have accepted the request, and what it would have changed.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.from_whoosh.legacy import issue_key, task_name
+from cluster.from_whoosh.legacy import derive_task_name, normalize_issue_address
 from cluster.from_whoosh.parts import PartName
-from cluster.http.whoosh.tasks import LEASE_MS
+from cluster.http.whoosh.tasks import CLAIM_LEASE_MS
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh import state
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
 from swoosh.errors import InvariantBroken
 from swoosh.facts import FactBoard
@@ -26,56 +26,56 @@ from swoosh.hlc import HLC
 from swoosh.idempotency import LedgerEntry
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Accepted, Refused
-from swoosh.proposal import Normal, inputs_hash
+from swoosh.proposal import NormalizedProposal, inputs_hash
 from swoosh.reducer import Place, reduce
 from swoosh.state import (
     BoardTask,
-    Boot,
+    BootRegion,
     ClusterMember,
     ClusterRegions,
     HlcLast,
-    Identities,
+    IdentitiesRegion,
     Identity,
     IssueDetails,
-    License,
-    Lifecycle,
+    LicenseRegion,
+    LifecycleRegion,
     Member,
-    Members,
+    MembersRegion,
     Plan,
     Project,
     ProjectRegions,
-    Settings,
+    SettingsRegion,
 )
 
 _NODE, _WINDOW = "shadow-node", "shadow"
-_TASK = "shadow-task"
-"""The id of an event's task while the event is judged. WHOOSH's ids are not valid on a board."""
-_REGISTRY = Registry(
+_PLACEHOLDER_TASK_ID = "shadow-task"
+"""An event's task has this id while the event is applied, because WHOOSH's ids are not valid on a board."""
+_SHADOW_REGISTRY = SharedRegistry(
     "shadow",
     FactBoard(),
     ClusterRegions(
-        identities=Identities(entries=MerkleMap({_NODE: Identity(_NODE, ("node", "elector"))})),
-        settings=Settings(values={"window_source": "always_open"}),
-        members=Members(nodes={_NODE: ClusterMember()}),
+        identities=IdentitiesRegion(entries=MerkleMap({_NODE: Identity(_NODE, ("node", "elector"))})),
+        settings=SettingsRegion(values={"window_source": "always_open"}),
+        members=MembersRegion(nodes={_NODE: ClusterMember()}),
     ),
 )
 
 
-class Event(msgspec.Struct, frozen=True):
-    """What a mirrored request asks for.
+class MirroredEvent(msgspec.Struct, frozen=True):
+    """Describes the transition that a mirrored request asks for.
 
     Nodes of different releases exchange events. So an event about an issue or a task names the transition of WHOOSH's
-    part, ingestion or execution, and `judge` takes the corresponding step on the board.
+    part, ingestion or execution, and `apply_shadow_event` takes the corresponding step on the board.
 
     Attributes:
-        principal: for whom it was made.
-        project, task, repositories: which project it concerns; one of them is enough.
-        part: the part of WHOOSH that makes such a change.
-        at_ms: when it arrived, in milliseconds since 1970.
-        request: method and path, for people.
-        issue: the labels and the priority of an issue.
-        result: the hash of the text with which a task was completed.
-        failed: whether a task is given back because its agent has failed.
+        principal: The request was made on behalf of this principal.
+        project, task, repositories: Any one of these identifies the project.
+        part: This part of WHOOSH makes such a change.
+        at_ms: Gives the arrival time in milliseconds since 1970.
+        request: Holds the method and path, for display.
+        issue: Holds the labels and the priority of an issue.
+        result: Holds the hash of a completed task's result text.
+        failed: It is true if a task is returned because its agent has failed.
     """
 
     transition: str
@@ -92,46 +92,54 @@ class Event(msgspec.Struct, frozen=True):
     failed: bool = False
 
     @property
-    def address(self) -> str:
-        """The address of the issue that it brings, if any."""
-        return issue_key(next(iter(self.inputs.get("sources", ())), ""))
+    def issue_address(self) -> str:
+        """Return the address of the issue that the event ingests, or an empty string."""
+        return normalize_issue_address(next(iter(self.inputs.get("sources", ())), ""))
 
     @property
     def task_name(self) -> str:
-        """The name of its task in a shadow project, if any. An issue goes by its address until WHOOSH lists it."""
-        return task_name(self.task or self.address)
+        """Return the name of the event's task in a shadow project, if any.
+
+        An issue is named by its address until WHOOSH lists it.
+        """
+        return derive_task_name(self.task or self.issue_address)
 
     @property
-    def creates(self) -> bool:
-        """Whether it may create its project."""
+    def may_create_project(self) -> bool:
+        """Return whether the event may create its project."""
         return self.transition in ("PROJECT_CREATED", "COUNCIL_PROFILES_LOADED")
 
 
-class Judged(NamedTuple):
-    """The project after an event, and why SWOOSH refused the event; empty if it did not."""
+class ShadowEventResult(NamedTuple):
+    """Holds the project after an event, and the reason why SWOOSH refused the event.
+
+    The reason is empty if SWOOSH accepted it.
+    """
 
     regions: ProjectRegions
     refusal: str
 
 
-def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Judged:
+def apply_shadow_event(chart: Chart, name: str, regions: ProjectRegions, event: MirroredEvent) -> ShadowEventResult:
     """Apply an event to a shadow project by the rules of the statechart."""
     transition, inputs = event.transition, event.inputs
     if transition == "COUNCIL_PROFILES_LOADED" and regions.meta.phase == "ABSENT":
         transition = "PROJECT_CREATED"
     elif transition == "COUNCIL_PROFILES_LOADED":
         if (regions.meta.brief, regions.meta.planned_roles) == (inputs["brief"], tuple(inputs["planned_roles"])):
-            return Judged(regions, "")  # a repeated request opens no new election
+            return ShadowEventResult(regions, "")  # a repeated request opens no new election
         roles = {"roles": inputs["planned_roles"], "formation": inputs["formation"]}
         inputs = {**roles, "electorate": [_NODE], "threshold": 1}
     elif transition == "INGESTION_SOURCES_RESOLVED":
-        if not event.address or event.task_name in regions.tasks.entries:
-            return Judged(regions, "")
-        transition, inputs = "TASKS_ADDED", {"tasks": [_addition(event)]}
+        if not event.issue_address or event.task_name in regions.tasks.entries:
+            return ShadowEventResult(regions, "")
+        transition, inputs = "TASKS_ADDED", {"tasks": [_build_task_addition(event)]}
     elif transition.startswith("EXECUTION_TASK_"):
-        transition, inputs = _on_board(regions, event)
-    project = state.new_project(name, _ready_for(transition, _renamed(regions, event.task_name, _TASK)))
-    proposal = Normal(
+        transition, inputs = _map_to_board_transition(regions, event)
+    project = state.build_new_project(
+        name, _set_required_phases(transition, _rename_task(regions, event.task_name, _PLACEHOLDER_TASK_ID))
+    )
+    proposal = NormalizedProposal(
         project=name,
         transition=transition,
         head=project.state_hash,
@@ -147,45 +155,55 @@ def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Jud
     try:
         outcome = reduce(chart, _SingleProjectView(project), Place(1, 1, event.at_ms * 1000), proposal)
     except InvariantBroken as error:
-        return Judged(regions, str(error))
+        return ShadowEventResult(regions, str(error))
     if isinstance(outcome, Refused):
-        return Judged(regions, "; ".join(outcome.reasons))
+        return ShadowEventResult(regions, "; ".join(outcome.reasons))
     assert not isinstance(outcome, Accepted), "a shadow project remembers no keys"
-    return Judged(_renamed(state.as_project(outcome.project.regions), _TASK, event.task_name), "")
+    return ShadowEventResult(
+        _rename_task(state.as_project(outcome.project.regions), _PLACEHOLDER_TASK_ID, event.task_name), ""
+    )
 
 
-def _renamed(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:
+def _rename_task(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:
     entries = regions.tasks.entries
-    return with_board(regions, entries.without(old).set(new, entries[old])) if old in entries else regions
+    return replace_board_tasks(regions, entries.without(old).set(new, entries[old])) if old in entries else regions
 
 
-def with_board(regions: ProjectRegions, entries: MerkleMap[BoardTask]) -> ProjectRegions:
-    """The project with these tasks on its board."""
+def replace_board_tasks(regions: ProjectRegions, entries: MerkleMap[BoardTask]) -> ProjectRegions:
+    """Return a copy of the project with these tasks on its board."""
     return replace(regions, tasks=replace(regions.tasks, entries=entries))
 
 
-def _addition(event: Event) -> dict[str, Any]:
-    """The task for an issue."""
+def _build_task_addition(event: MirroredEvent) -> dict[str, Any]:
+    """Build the `TASKS_ADDED` entry for the event's issue."""
     details = event.issue or IssueDetails(0)
     issue = {"labels": list(details.labels), "priority": details.priority}
-    return {"id": _TASK, "title": "issue", "source": event.address, "issue": issue}
+    return {"id": _PLACEHOLDER_TASK_ID, "title": "issue", "source": event.issue_address, "issue": issue}
 
 
-def _on_board(regions: ProjectRegions, event: Event) -> tuple[str, dict[str, Any]]:
-    """The transition and inputs for an agent's request about a task."""
+def _map_to_board_transition(regions: ProjectRegions, event: MirroredEvent) -> tuple[str, dict[str, Any]]:
+    """Return the board's transition and inputs for an agent's request about a task."""
     if event.transition == "EXECUTION_TASK_CLAIMED":
-        return "TASK_CLAIMED", {"task": _TASK, "agent": event.principal.removeprefix(PREFIX), "lease_ms": LEASE_MS}
+        return "TASK_CLAIMED", {
+            "task": _PLACEHOLDER_TASK_ID,
+            "agent": event.principal.removeprefix(PREFIX),
+            "lease_ms": CLAIM_LEASE_MS,
+        }
     if event.transition == "EXECUTION_TASK_RELEASED":
-        return "TASK_RETURNED", {"task": _TASK, "reason": "given back", "failed": event.failed}
+        return "TASK_RETURNED", {"task": _PLACEHOLDER_TASK_ID, "reason": "given back", "failed": event.failed}
     task = regions.tasks.entries.get(event.task_name)
     is_late = task is not None and task.state == "OPEN"
-    return "TASK_DONE_LATE" if is_late else "TASK_DONE", {**event.inputs, "task": _TASK, "note": event.result}
+    return "TASK_DONE_LATE" if is_late else "TASK_DONE", {
+        **event.inputs,
+        "task": _PLACEHOLDER_TASK_ID,
+        "note": event.result,
+    }
 
 
 class _SingleProjectView:
-    """The view of the reducer: one project, and a cluster in which nothing stands in the way."""
+    """Shows the reducer one project, in a cluster whose settings block no transition."""
 
-    registry = _REGISTRY
+    registry = _SHADOW_REGISTRY
 
     def __init__(self, project: Project) -> None:
         self._project = project
@@ -197,8 +215,8 @@ class _SingleProjectView:
         return None
 
 
-def _ready_for(transition: str, regions: ProjectRegions) -> ProjectRegions:
-    """The project in the phases that a transition needs."""
+def _set_required_phases(transition: str, regions: ProjectRegions) -> ProjectRegions:
+    """Return a copy of the project in the phases that the transition requires."""
     if regions.meta.phase == "ABSENT":
         return regions
     council, execution = regions.council, regions.execution
@@ -218,9 +236,9 @@ def _ready_for(transition: str, regions: ProjectRegions) -> ProjectRegions:
     )
     return replace(
         regions,
-        lifecycle=Lifecycle("EXECUTION"),
-        boot=Boot("LICENSED", licensed=True),
-        license=License("ACTIVE"),
+        lifecycle=LifecycleRegion("EXECUTION"),
+        boot=BootRegion("LICENSED", licensed=True),
+        license=LicenseRegion("ACTIVE"),
         council=council,
         execution=replace(execution, phase="REVERB", plan=plan, active_window_id=_WINDOW),
         hlc_last=HlcLast(),

@@ -1,7 +1,9 @@
-"""When a part may be switched to SWOOSH: after a time without a difference, with enough compared, and both sides alive.
+"""Decides when a part may be switched to SWOOSH.
 
-A difference or a gap in the comparison begins that time anew. So does a new plan, so that its limits are set before the
-results are known. The leader keeps a switch that comes too early out of the log.
+That needs a period without differences, enough compared events, and both systems running.
+
+A difference or a gap in the comparison restarts that period. So does a new plan, so that its limits are set before the
+results are known. The leader keeps a premature switch out of the log.
 """
 
 from __future__ import annotations
@@ -10,27 +12,29 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.from_whoosh.parts import PARTS, PartName
-from cluster.from_whoosh.record import Part, Summary
+from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
+from cluster.from_whoosh.record import ComparisonSummary, PartComparison
 from cluster.proposals.chart_support import Objection
-from swoosh.entry import BatchItem, Item, ProposalItem
+from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hlc import duration_text
 from swoosh.machine import Machine
-from swoosh.proposal import CLUSTER, decode
+from swoosh.proposal import CLUSTER, decode_proposal
 from swoosh.regions.registry import RolloutPlan
-from swoosh.state import Rollout
+from swoosh.state import RolloutRegion
 
-GUARD = "part_agrees"
+SWITCH_GUARD_NAME = "part_agrees"
 
 
-def plan_of(held: Rollout) -> RolloutPlan | None:
-    """The plan in force."""
+def get_active_plan(held: RolloutRegion) -> RolloutPlan | None:
+    """Return the active rollout plan, or None if there is none."""
     return msgspec.convert(held.plan, RolloutPlan) if held.plan else None
 
 
-def obstacles(held: Rollout, seen: Part, now_ms: int) -> Iterator[str]:
-    """Why a part cannot be switched now, by its comparison; nothing if it can."""
-    plan = plan_of(held)
+def list_switch_obstacles(held: RolloutRegion, seen: PartComparison, now_ms: int) -> Iterator[str]:
+    """Yield the reasons why a part cannot be switched now, given its comparison. Yield nothing if it can be
+    switched.
+    """
+    plan = get_active_plan(held)
     if plan is None or not held.planned_ms:
         yield "no plan is signed; `swoosh rollout resume rollout.yaml` does that"
         return
@@ -50,24 +54,24 @@ def obstacles(held: Rollout, seen: Part, now_ms: int) -> Iterator[str]:
         yield f"no event from WHOOSH's callers for {duration_text(2 * plan.period_seconds * 1000)}"
 
 
-def objection(item: Item, machine: Machine, summary: Summary, now_ms: int) -> Objection | None:
-    """Why this item must not enter the log now: it switches a part too early. None if it may."""
-    for part in _switched(item):
-        reasons = list(obstacles(machine.registry.cluster.rollout, summary[part], now_ms))
+def find_switch_objection(item: Item, machine: Machine, summary: ComparisonSummary, now_ms: int) -> Objection | None:
+    """Return an objection if the item switches a part too early. Return None if it may enter the log."""
+    for part in _find_switched_parts(item):
+        reasons = list(list_switch_obstacles(machine.registry.cluster.rollout, summary[part], now_ms))
         if reasons:
-            return Objection(GUARD, f"{part} cannot be switched yet: {'; '.join(reasons)}")
+            return Objection(SWITCH_GUARD_NAME, f"{part} cannot be switched yet: {'; '.join(reasons)}")
     return None
 
 
-def _switched(item: Item) -> Iterator[PartName]:
-    """The parts that an item would route to SWOOSH."""
+def _find_switched_parts(item: Item) -> Iterator[PartName]:
+    """Yield the parts that an item would route to SWOOSH."""
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent and b"route." in sent:
-            inputs = decode(sent).inputs or {}
+            inputs = decode_proposal(sent).inputs or {}
             asked = (inputs.get("name"), inputs.get("value"))
-            yield from (part for part in PARTS if asked == (f"route.{part}", "swoosh"))
-        case BatchItem(proposals=proposals):
+            yield from (part for part in WHOOSH_PARTS if asked == (f"route.{part}", "swoosh"))
+        case SignedBatchItem(proposals=proposals):
             for member in proposals:
-                yield from _switched(member)
+                yield from _find_switched_parts(member)
         case _:
             pass

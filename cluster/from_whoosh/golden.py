@@ -1,8 +1,8 @@
-"""Golden captures: requests with the answers that WHOOSH gave, to compare another system's answers byte for byte.
+"""Captures requests together with WHOOSH's responses, and compares another system's responses with them byte for byte.
 
-A file has one exchange per line. Some values differ each time, such as the time of an answer. A *mask* names them: each
-pattern comes with the complete list of fields that it may match, so a pattern that hides more than was intended is an
-error. A masked field is left out, so it may also be missing on one side.
+A capture file has one exchange per line. Some values differ each time, such as the time of a response. A *mask* names
+them. Each pattern comes with the complete list of fields that it may match, so a pattern that hides more than was
+intended is an error. A masked field is left out, so it may also be missing on one side.
 """
 
 from __future__ import annotations
@@ -16,24 +16,30 @@ from urllib.parse import quote
 
 import msgspec
 
-from swoosh.errors import UNREADABLE, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 
-READS = ("/api/v1/projects", "/api/v1/tasks", "/api/v1/agents", "/api/v1/status")
-OF_EACH = {
+CAPTURED_LIST_PATHS = ("/api/v1/projects", "/api/v1/tasks", "/api/v1/agents", "/api/v1/status")
+CAPTURED_ENTRY_PATHS = {
     "projects": ("/api/v1/projects/{}", "/api/v1/councils/{}", "/api/v1/councils/{}/artifacts", "/api/v1/teams/{}"),
     "tasks": ("/api/v1/tasks/{}",),
 }
-"""{list: what is read of each of its entries}."""
-NEAR = 60
-_SPACE = re.compile(r"[ \t\r\n]*")
-_decode_value = json.JSONDecoder().raw_decode
+"""Maps each list to the paths that are captured for each of its entries."""
+EXCERPT_CHARS = 60
+_JSON_WHITESPACE = re.compile(r"[ \t\r\n]*")
+_decode_json_value = json.JSONDecoder().raw_decode
 
-Mask = Mapping[str, Sequence[str]]
-"""{pattern with * and ?: every field that it may match}. A field is `tasks.claimed_by`: lists add nothing to it."""
+FieldMask = Mapping[str, Sequence[str]]
+"""Maps a pattern with * and ? to every field that it may match.
+
+A field is written like `tasks.claimed_by`, without list indexes.
+"""
 
 
-class Exchange(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A request, and its answer if there was one. ``at_ms`` is when it was made, in milliseconds since 1970."""
+class HttpExchange(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Holds a request, and its response if there was one.
+
+    ``at_ms`` is the time of the request in milliseconds since 1970.
+    """
 
     path: str
     method: str = "GET"
@@ -44,12 +50,15 @@ class Exchange(msgspec.Struct, frozen=True, omit_defaults=True):
     answer: str = ""
 
 
-Ask = Callable[[Exchange], Awaitable[Exchange]]
-"""Sends a request and returns it with its answer."""
+RequestSender = Callable[[HttpExchange], Awaitable[HttpExchange]]
+"""Sends a request and returns it together with its response."""
 
 
-class Change(NamedTuple):
-    """An answer that is not the captured one: what differs, and both texts there."""
+class ResponseMismatch(NamedTuple):
+    """Describes a response that differs from the captured one.
+
+    It names the differing part, and holds an excerpt of both texts.
+    """
 
     request: str
     what: str
@@ -57,39 +66,42 @@ class Change(NamedTuple):
     now: str
 
 
-def read(text: str) -> list[Exchange]:
-    """The exchanges in a file.
+def parse_exchanges(text: str) -> list[HttpExchange]:
+    """Parse the exchanges in the text of a capture file.
 
     Raises:
-        Malformed: a line holds none; the text names the line.
+        Malformed: A line holds no valid exchange. The message names the line.
     """
     found = []
     for number, line in enumerate(text.split("\n"), 1):
         try:
-            found += [msgspec.json.decode(line, type=Exchange)] if line.strip() else []
-        except UNREADABLE as error:
+            found += [msgspec.json.decode(line, type=HttpExchange)] if line.strip() else []
+        except DECODE_OR_DEPTH_ERRORS as error:
             raise Malformed(f"line {number}: {error}") from None
     return found
 
 
-def write(exchanges: Iterable[Exchange]) -> str:
-    """The text of a file with these exchanges."""
+def format_exchanges(exchanges: Iterable[HttpExchange]) -> str:
+    """Return the text of a capture file with these exchanges."""
     return "".join(msgspec.json.encode(each).decode() + "\n" for each in exchanges)
 
 
-async def capture(ask: Ask, requests: Sequence[Exchange] = ()) -> list[Exchange]:
-    """The answers to these requests. Without any, all that can be read: each list, and each entry of a list."""
+async def capture_responses(ask: RequestSender, requests: Sequence[HttpExchange] = ()) -> list[HttpExchange]:
+    """Send the requests and return them with their responses.
+
+    If none are given, request each list and each entry of a list.
+    """
     if requests:
         return [await ask(each) for each in requests]
-    found = [await ask(Exchange(path)) for path in READS]
+    found = [await ask(HttpExchange(path)) for path in CAPTURED_LIST_PATHS]
     for listed in found.copy():
-        for kind, paths in OF_EACH.items():
-            for name in _names(listed.answer, kind):
-                found += [await ask(Exchange(path.format(quote(name, safe="")))) for path in paths]
+        for kind, paths in CAPTURED_ENTRY_PATHS.items():
+            for name in _parse_entry_ids(listed.answer, kind):
+                found += [await ask(HttpExchange(path.format(quote(name, safe="")))) for path in paths]
     return found
 
 
-def _names(answer: str, kind: str) -> list[str]:
+def _parse_entry_ids(answer: str, kind: str) -> list[str]:
     try:
         rows = json.loads(answer).get(kind, ())
     except (ValueError, AttributeError):
@@ -97,11 +109,13 @@ def _names(answer: str, kind: str) -> list[str]:
     return [str(row["id"]) for row in rows if isinstance(row, dict) and "id" in row]
 
 
-async def compare(captured: Iterable[Exchange], ask: Ask, mask: Mask) -> list[Change]:
-    """Send each captured request again, and return every answer that differs.
+async def compare_responses(
+    captured: Iterable[HttpExchange], ask: RequestSender, mask: FieldMask
+) -> list[ResponseMismatch]:
+    """Send each captured request again, and return every response that differs.
 
     Raises:
-        Malformed: the mask matches a field that it does not list.
+        Malformed: The mask matches a field that it does not list.
     """
     found = []
     for each in captured:
@@ -109,34 +123,38 @@ async def compare(captured: Iterable[Exchange], ask: Ask, mask: Mask) -> list[Ch
         for what, before, after in (
             ("status", str(each.status), str(now.status)),
             ("Content-Type", each.media, now.media),
-            ("body", masked(each.answer, mask), masked(now.answer, mask)),
+            ("body", remove_masked_fields(each.answer, mask), remove_masked_fields(now.answer, mask)),
         ):
             if before != after:
-                found.append(Change(f"{each.method} {each.path}", what, *_where(before, after)))
+                found.append(
+                    ResponseMismatch(f"{each.method} {each.path}", what, *_excerpt_first_difference(before, after))
+                )
                 break
     return found
 
 
-def _where(before: str, after: str) -> tuple[str, str]:
-    """Both texts around the first character that differs."""
+def _excerpt_first_difference(before: str, after: str) -> tuple[str, str]:
+    """Return an excerpt of both texts around the first character that differs."""
     same = next((at for at, pair in enumerate(zip(before, after, strict=False)) if pair[0] != pair[1]), None)
     at = min(len(before), len(after)) if same is None else same
-    return before[max(0, at - NEAR // 2) : at + NEAR], after[max(0, at - NEAR // 2) : at + NEAR]
+    return before[max(0, at - EXCERPT_CHARS // 2) : at + EXCERPT_CHARS], after[
+        max(0, at - EXCERPT_CHARS // 2) : at + EXCERPT_CHARS
+    ]
 
 
-def masked(answer: str, mask: Mask) -> str:
-    """The answer without the masked fields, and every other character as it is.
+def remove_masked_fields(answer: str, mask: FieldMask) -> str:
+    """Remove the masked fields from a response, and leave every other character as it is.
 
     Raises:
-        Malformed: the mask matches a field that it does not list.
+        Malformed: The mask matches a field that it does not list.
     """
     try:
-        return _unmasked(answer, _skip(answer, 0), "", mask)[0]
+        return _mask_json_value(answer, _skip_whitespace(answer, 0), "", mask)[0]
     except (ValueError, IndexError):
         return answer  # not JSON: compared as it is
 
 
-def _is_masked(field: str, mask: Mask) -> bool:
+def _is_masked(field: str, mask: FieldMask) -> bool:
     hidden = False
     for pattern, listed in mask.items():
         if fnmatchcase(field, pattern):
@@ -146,40 +164,41 @@ def _is_masked(field: str, mask: Mask) -> bool:
     return hidden
 
 
-def _unmasked(text: str, at: int, name: str, mask: Mask) -> tuple[str, int]:
-    """What the mask leaves of the JSON value at a place, and where the value ends. An object or list of which nothing
-    is left disappears as well.
+def _mask_json_value(text: str, at: int, name: str, mask: FieldMask) -> tuple[str, int]:
+    """Return the JSON value at position ``at`` without its masked fields, and the position where the value ends.
+
+    An object or list that becomes empty is removed too.
 
     Raises:
-        ValueError, IndexError: it is not JSON.
+        ValueError, IndexError: The text is not JSON.
     """
-    _, end = _decode_value(text, at)
+    _, end = _decode_json_value(text, at)
     if text[at] not in "{[" or not text[at + 1 : end - 1].strip():
         return "" if _is_masked(name, mask) else text[at:end], end
     is_object, left, place = text[at] == "{", list[str](), at + 1
     while place < end:
-        begins, below, place = place, name, _skip(text, place)
+        begins, below, place = place, name, _skip_whitespace(text, place)
         if is_object:
-            key, place = _decode_value(text, place)
-            place, below = _skip(text, _skip(text, place) + 1), f"{name}.{key}" if name else key
+            key, place = _decode_json_value(text, place)
+            place, below = _skip_whitespace(text, _skip_whitespace(text, place) + 1), f"{name}.{key}" if name else key
         before = text[begins:place]
-        value, ends = _unmasked(text, place, below, mask)
-        place = _skip(text, ends) + 1
+        value, ends = _mask_json_value(text, place, below, mask)
+        place = _skip_whitespace(text, ends) + 1
         left += [before + value + text[ends : place - 1]] if value else []
     return f"{text[at]}{','.join(left)}{text[end - 1]}" if left else "", end
 
 
-def _skip(text: str, at: int) -> int:
-    """The next place that is no space."""
-    found = _SPACE.match(text, at)
+def _skip_whitespace(text: str, at: int) -> int:
+    """Return the position of the next character that is not whitespace."""
+    found = _JSON_WHITESPACE.match(text, at)
     return at if found is None else found.end()
 
 
-def read_mask(document: Any) -> Mask:
-    """A mask from a JSON object.
+def parse_mask(document: Any) -> FieldMask:
+    """Convert a JSON object to a mask.
 
     Raises:
-        Malformed: it has another form.
+        Malformed: The object does not have the form of a mask.
     """
     try:
         return msgspec.convert(document, dict[str, tuple[str, ...]])

@@ -1,6 +1,6 @@
-"""What WHOOSH holds of a project, in SWOOSH's terms.
+"""Converts WHOOSH's data about a project to SWOOSH's types.
 
-The comparison and the import read WHOOSH's answers only through this module.
+The comparison and the import read WHOOSH's responses only through this module.
 """
 
 from __future__ import annotations
@@ -12,12 +12,18 @@ from urllib.parse import quote
 import msgspec
 
 from cluster.http import responses
-from cluster.network.outbound import Blocked, Call, Http, Outbound, Unreachable
+from cluster.network.outbound import (
+    OutboundBlocked,
+    OutboundCall,
+    OutboundClient,
+    OutboundHttpTransport,
+    UnreachableError,
+)
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh import limits
-from swoosh.errors import UNREADABLE
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import digest
 from swoosh.merkle import MerkleMap
 from swoosh.state import (
@@ -27,57 +33,59 @@ from swoosh.state import (
     Execution,
     Formation,
     IssueDetails,
-    Meta,
+    MetaRegion,
     ProjectRegions,
-    Submission,
+    SlurpSubmission,
     Tasks,
 )
 
-PAGE = 500
-Read = Callable[[str], Awaitable[Any]]
-"""Reads a path of WHOOSH and returns its document; None if WHOOSH has none. Raises Unread."""
+ROWS_PER_PAGE = 500
+DocumentReader = Callable[[str], Awaitable[Any]]
+"""Reads a path of WHOOSH and returns its document, or None if WHOOSH has none. It raises `WhooshReadError` on
+failure.
+"""
 
 
-class Unread(Exception):
-    """WHOOSH could not be read, for the reason given."""
+class WhooshReadError(Exception):
+    """Signals that WHOOSH could not be read. The message gives the reason."""
 
 
-def reads_of(node: Node, sockets: Http) -> Read:
-    """Reads of the WHOOSH that a node is to replace."""
-    whoosh, outside = node.config.whoosh, Outbound(node.outbound_rules, sockets.send)
+def build_whoosh_reader(node: Node, sockets: OutboundHttpTransport) -> DocumentReader:
+    """Return a function that reads documents from the WHOOSH that the node will replace."""
+    whoosh, outside = node.config.whoosh, OutboundClient(node.outbound_rules, sockets.send)
     headers = {"Authorization": f"Bearer {whoosh.legacy_token}"} if whoosh.legacy_token else {}
 
     async def read(path: str) -> Any:
         try:
-            reply = await outside.request(Call("legacy", "GET", whoosh.legacy_url + path, headers=headers))
-        except (Blocked, Unreachable) as error:
-            raise Unread(f"WHOOSH cannot be read: {error}") from None
-        return document(path, reply.status, reply.body)
+            reply = await outside.request(OutboundCall("legacy", "GET", whoosh.legacy_url + path, headers=headers))
+        except (OutboundBlocked, UnreachableError) as error:
+            raise WhooshReadError(f"WHOOSH cannot be read: {error}") from None
+        return parse_whoosh_response(path, reply.status, reply.body)
 
     return read
 
 
-def document(path: str, status: int, body: bytes) -> dict[str, Any] | None:
-    """The document in an answer of WHOOSH; None if it has none.
+def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any] | None:
+    """Parse the JSON object in a response of WHOOSH. Return None if the status says that it does not exist.
 
     Raises:
-        Unread: it answered something else.
+        WhooshReadError: The response is an error, or is not a JSON object.
     """
-    if responses.is_missing(status):
+    if responses.is_not_found_status(status):
         return None
     try:
-        if responses.succeeded(status):
+        if responses.is_ok_status(status):
             return msgspec.json.decode(body, type=dict[str, Any])
-    except UNREADABLE as error:
-        raise Unread(f"the answer to GET {path} is no JSON object: {error}") from None
-    raise Unread(f"GET {path} was answered with status {status}")
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise WhooshReadError(f"the answer to GET {path} is no JSON object: {error}") from None
+    raise WhooshReadError(f"GET {path} was answered with status {status}")
 
 
-async def pages(read: Read, name: str) -> list[dict[str, Any]]:
-    """All rows of a list."""
+async def read_all_pages(read: DocumentReader, name: str) -> list[dict[str, Any]]:
+    """Read all rows of a paginated list."""
     found: list[dict[str, Any]] = []
     while True:
-        document = await read(f"/api/v1/{name}?limit={PAGE}&offset={len(found)}") or {}
+        document = await read(f"/api/v1/{name}?limit={ROWS_PER_PAGE}&offset={len(found)}") or {}
         rows = lenient.get_object_list(document, name)
         found += rows
         total = document.get("total")
@@ -85,76 +93,90 @@ async def pages(read: Read, name: str) -> list[dict[str, Any]]:
             return found
 
 
-STATES = {"open": "OPEN", "claimed": "CLAIMED", "in_progress": "CLAIMED", "completed": "DONE", "done": "DONE"}
-"""{status of a task in WHOOSH: its state here}. Any other status counts as open."""
+STATE_BY_WHOOSH_STATUS = {
+    "open": "OPEN",
+    "claimed": "CLAIMED",
+    "in_progress": "CLAIMED",
+    "completed": "DONE",
+    "done": "DONE",
+}
+"""Maps a task's status in WHOOSH to its state in SWOOSH. Any other status counts as open."""
 
 
-PROJECT_IDS = ("id", "project_id", "council_id")
-"""The fields in which WHOOSH gives the id of a project or council."""
+PROJECT_ID_FIELDS = ("id", "project_id", "council_id")
+"""WHOOSH gives the id of a project or council in one of these fields."""
 
 
-def project_name(document: Mapping[str, Any]) -> str:
-    """The id of a project or council."""
-    return lenient.get_text(document, *PROJECT_IDS)
+def get_project_id(document: Mapping[str, Any]) -> str:
+    """Return the id of a project or council."""
+    return lenient.get_text(document, *PROJECT_ID_FIELDS)
 
 
-def written_id(document: Mapping[str, Any], *names: str) -> str:
-    """The first of these ids, with every character as WHOOSH writes it: WHOOSH finds it under no other spelling."""
-    held = (document.get(name) for name in names)
-    return next((str(each) for each in held if isinstance(each, str | int) and each != ""), "")
+def get_verbatim_id(document: Mapping[str, Any], *names: str) -> str:
+    """Return the first id in the named fields exactly as WHOOSH writes it, because WHOOSH accepts no other spelling."""
+    values = (document.get(name) for name in names)
+    return next((str(each) for each in values if isinstance(each, str | int) and each != ""), "")
 
 
-def regions(
+def build_project_regions(
     council: Mapping[str, Any], tasks: Sequence[Mapping[str, Any]], artifacts: Sequence[Mapping[str, Any]]
 ) -> ProjectRegions:
-    """A project as SWOOSH would hold it, from WHOOSH's answers about its council, tasks and artifacts."""
-    core, optional = _roles(council, "core_roles"), _roles(council, "optional_roles")
+    """Build a project as SWOOSH would store it, from WHOOSH's responses about its council, tasks and artifacts."""
+    core, optional = _list_role_names(council, "core_roles"), _list_role_names(council, "optional_roles")
     brief = lenient.get_text(council, "project_brief", "brief")
-    board = {task_name(lenient.get_text(task, "id")): _on_board(listed_task(task)) for task in tasks}
+    board = {
+        derive_task_name(lenient.get_text(task, "id")): _convert_to_board_task(parse_task_row(task)) for task in tasks
+    }
     submitted = [lenient.get_text(made, "reference", "hash") for made in artifacts if made.get("kind") == "submission"]
     return ProjectRegions(
-        meta=Meta(
+        meta=MetaRegion(
             phase="CREATED",
-            brief=brief or project_name(council),
+            brief=brief or get_project_id(council),
             repository=lenient.get_text(council, "repository"),
             planned_roles=core,
             formation=Formation(tuple(sorted(optional)), lenient.get_time_ms(council, "formation_deadline")),
         ),
-        council=Council(claims={role: Claim(agent, PREFIX + agent) for role, agent in _holders(council)}),
+        council=Council(claims={role: Claim(agent, PREFIX + agent) for role, agent in _list_role_holders(council)}),
         tasks=Tasks(entries=MerkleMap(board)),
         execution=Execution(
-            submissions=(Submission("", "", tuple(sorted(map(lenient.artifact_hash, submitted))), ""),),
+            submissions=(SlurpSubmission("", "", tuple(sorted(map(lenient.artifact_hash, submitted))), ""),),
         ),
     )
 
 
-def task_name(theirs: str) -> str:
-    """What a task of WHOOSH is called here. Names have no spaces here, and those of WHOOSH begin with the project's."""
+def derive_task_name(theirs: str) -> str:
+    """Derive SWOOSH's name for a task from its WHOOSH id.
+
+    SWOOSH's names have no spaces, and WHOOSH's ids begin with the project's id.
+    """
     name = theirs if lenient.is_name(theirs) else quote(theirs)
     return (
         name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
     )  # cut, with a hash of the whole
 
 
-def _roles(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:
+def _list_role_names(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:
     named = (lenient.get_text(role, "role_name", "name") for role in lenient.get_object_list(council, kind))
     return tuple(filter(None, named))
 
 
-def _holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
-    held = [
+def _list_role_holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
+    pairs = [
         (lenient.get_text(each, "role_name", "role"), lenient.get_text(each, "agent_id", "agent"))
         for kind in ("core_roles", "optional_roles", "members")
         for each in lenient.get_object_list(council, kind)
     ]
-    return [(role, agent) for role, agent in held if role and agent]
+    return [(role, agent) for role, agent in pairs if role and agent]
 
 
 # --- tasks ------------------------------------------------------------------------------------------------------------
 
 
 class ListedTask(NamedTuple):
-    """A row of `GET /api/v1/tasks`. ``name`` is its id without the project's, and ``address`` that of its issue."""
+    """Holds a row of `GET /api/v1/tasks`.
+
+    ``name`` is the task's id without the project's id, and ``address`` is the address of its issue.
+    """
 
     id: str
     name: str
@@ -171,34 +193,37 @@ class ListedTask(NamedTuple):
 
     @property
     def state(self) -> str:
-        """OPEN, CLAIMED or DONE."""
-        return STATES.get(self.status, "OPEN")
+        """Return the task's state in SWOOSH: OPEN, CLAIMED or DONE."""
+        return STATE_BY_WHOOSH_STATUS.get(self.status, "OPEN")
 
     @property
-    def number(self) -> str:
-        """The number of its issue, from the address or else from the name."""
+    def issue_number(self) -> str:
+        """Return the number of the task's issue, taken from its address or else from its name."""
         last = self.issue_key.rpartition("/")[2]
         return last if last.isdecimal() else self.name.removeprefix("issue-")
 
     @property
     def issue_key(self) -> str:
-        """See `issue_key`."""
-        return issue_key(self.address)
+        """Return the address of the task's issue as `normalize_issue_address` normalizes it."""
+        return normalize_issue_address(self.address)
 
 
-def issue_key(address: str) -> str:
-    """What is equal in all addresses of an issue. Gitea's webhooks have one for its page and one for its API."""
+def normalize_issue_address(address: str) -> str:
+    """Reduce all addresses of one issue to the same string.
+
+    Gitea's webhooks give one address for its page and one for its API.
+    """
     return address.replace("/api/v1/repos/", "/", 1).rstrip("/")
 
 
-def listed_task(row: Mapping[str, Any], project: str = "") -> ListedTask:
-    """Read a task of the project with this id."""
+def parse_task_row(row: Mapping[str, Any], project: str = "") -> ListedTask:
+    """Parse a row of WHOOSH's task list that belongs to the given project."""
     named = (lenient.get_text(label, "name") for label in lenient.get_object_list(row, "labels"))
     title, text = lenient.get_text(row, "title", "description") or "task", lenient.get_text(row, "description")
     result = row.get("result")
     return ListedTask(
-        id=written_id(row, "id"),
-        name=written_id(row, "id").removeprefix(f"{project}."),
+        id=get_verbatim_id(row, "id"),
+        name=get_verbatim_id(row, "id").removeprefix(f"{project}."),
         title=title,
         address=lenient.get_text(row, "issue_url"),
         text="" if text == title else text,
@@ -214,42 +239,51 @@ def listed_task(row: Mapping[str, Any], project: str = "") -> ListedTask:
     )
 
 
-def tasks_by_project(
+def group_tasks_by_project(
     projects: Sequence[Mapping[str, Any]], tasks: Sequence[dict[str, Any]]
 ) -> dict[str, list[ListedTask]]:
-    """The tasks of each project, by its id as written. A task that names no project belongs to that of its
-    repository."""
-    owners = {lenient.get_text(each, "repository"): written_id(each, *PROJECT_IDS) for each in reversed(projects)}
+    """Group the tasks by the verbatim id of their project.
+
+    A task that names no project belongs to the project of its repository.
+    """
+    owners = {
+        lenient.get_text(each, "repository"): get_verbatim_id(each, *PROJECT_ID_FIELDS) for each in reversed(projects)
+    }
     owners.pop("", None)
     found: dict[str, list[ListedTask]] = {}
     for row in tasks:
-        project = written_id(row, "project_id", "council_id") or owners.get(lenient.get_text(row, "repository"), "")
-        found.setdefault(project, []).append(listed_task(row, project))
+        project = get_verbatim_id(row, "project_id", "council_id") or owners.get(
+            lenient.get_text(row, "repository"), ""
+        )
+        found.setdefault(project, []).append(parse_task_row(row, project))
     return found
 
 
-def compared_details(labels: Sequence[str], priority: str) -> IssueDetails:
-    """An issue's labels and priority, as far as a task has room for them."""
+def build_issue_details(labels: Sequence[str], priority: str) -> IssueDetails:
+    """Return an issue's labels and priority, cut to the limits of a task."""
     fitting = sorted({each for each in labels if len(each) <= limits.NAME_CHARS_MAX})
     return IssueDetails(0, tuple(fitting[: limits.ISSUE_LABELS_MAX]), priority[: limits.NAME_CHARS_MAX] or None)
 
 
-def result_hash(text: str) -> str:
-    """Results are compared by hash, since they may be long or contain a secret. Empty if there is no result."""
+def hash_result_text(text: str) -> str:
+    """Hash a task's result, or return an empty string if there is none.
+
+    Results are compared by hash, since they may be long or contain a secret.
+    """
     return text and digest("legacy-result", text)
 
 
-def _on_board(task: ListedTask) -> BoardTask:
+def _convert_to_board_task(task: ListedTask) -> BoardTask:
     agent = "" if task.state == "OPEN" else task.agent
     return BoardTask(
         title=task.title,
         source=task.issue_key,
-        issue=compared_details(task.labels, task.priority),
+        issue=build_issue_details(task.labels, task.priority),
         state=task.state,
         agent=agent,
         owner=agent and PREFIX + agent,
         claims=int(bool(agent)),
         expires_ms=limits.HLC_MS_MAX,
         evidence=task.evidence,
-        note=result_hash(task.result),
+        note=hash_result_text(task.result),
     )

@@ -1,8 +1,9 @@
 """Receives copies of WHOOSH's requests on any node, and runs the comparison on the leader (comparison.py).
 
-A copy is answered before anything is done with it, and a full queue drops copies and says so: whoever mirrors must
-never wait. Once a second a follower sends what it received to the leader, and gets the record of the comparison back.
-So the next leader can go on with that record. When all nodes stop, it begins anew, since requests were missed.
+The sender of a copy must never wait. So a copy is acknowledged before it is processed, and a full queue drops copies
+and reports that. Once a second, a follower sends its copies to the leader, and gets the record of the comparison back.
+So the next leader can continue with that record. When all nodes stop, the comparison starts over, since requests were
+missed.
 """
 
 from __future__ import annotations
@@ -14,134 +15,141 @@ import structlog
 from aiohttp import web
 from msgspec.msgpack import Decoder
 
-from cluster.from_whoosh.comparison import Comparison
-from cluster.from_whoosh.copies import Mirrored, event_of
-from cluster.from_whoosh.event import Event
-from cluster.from_whoosh.legacy import Read
-from cluster.from_whoosh.record import Record, Summary
+from cluster.from_whoosh.comparison import ShadowComparison
+from cluster.from_whoosh.copies import MirroredRequest, translate_request
+from cluster.from_whoosh.event import MirroredEvent
+from cluster.from_whoosh.legacy import DocumentReader
+from cluster.from_whoosh.record import ComparisonRecord, ComparisonSummary
 from cluster.http import responses
-from cluster.http.rate import is_from_proxy
-from cluster.http.request import LIMITS, whole_body
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import PeerCall, Peers
+from cluster.http.rate import is_from_trusted_proxy
+from cluster.http.request import LIMITS_APP_KEY, read_limited_body
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.node import Node
-from cluster.runtime.clock import within
+from cluster.runtime.clock import run_with_timeout
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
 
-PREFIX = "/shadow/mirror"
-ROUND_SECONDS = 1.0
-ANSWER_SECONDS = 2.0
+MIRROR_PATH_PREFIX = "/shadow/mirror"
+ROUND_INTERVAL_SECONDS = 1.0
+LEADER_TIMEOUT_SECONDS = 2.0
 QUEUE_MAX, QUEUE_BYTES_MAX = 5_000, 16 << 20
 
 _log = structlog.get_logger(__name__)
 
 
-class Unmapped(msgspec.Struct, frozen=True):
-    """A request that stands for no transition, and why."""
+class UnmappedRequest(msgspec.Struct, frozen=True):
+    """Describes a request that corresponds to no transition, and gives the reason."""
 
     at_ms: int
     request: str
     cause: str
 
 
-class Received(msgspec.Struct, frozen=True):
-    """What a node received since the last round. ``lost`` copies did not fit into its queue. ``record`` is given if the
-    leader's is shorter: it was started anew before it got a copy."""
+class MirroredBatch(msgspec.Struct, frozen=True):
+    """Holds the requests that a node has received since the last round.
 
-    events: tuple[Event, ...] = ()
-    unmapped: tuple[Unmapped, ...] = ()
-    lost: int = 0
-    record: Record | None = None
-
-
-RECEIVED = PeerCall[Received, Record]("/peer/shadow", Decoder(Received), Decoder(Record), 2 * QUEUE_BYTES_MAX)
-
-
-class Mirror:
-    """The copies that this node received, and the comparison if it leads.
-
-    Args:
-        read: reads a path of WHOOSH.
-        peers: None for a node without others.
+    ``lost`` counts the copies that did not fit into its queue. ``record`` is set if the leader's record is shorter,
+    because the leader restarted before it got a copy.
     """
 
-    def __init__(self, node: Node, read: Read, peers: Peers | None = None) -> None:
+    events: tuple[MirroredEvent, ...] = ()
+    unmapped: tuple[UnmappedRequest, ...] = ()
+    lost: int = 0
+    record: ComparisonRecord | None = None
+
+
+MIRRORED_BATCH_CALL = PeerCall[MirroredBatch, ComparisonRecord](
+    "/peer/shadow", Decoder(MirroredBatch), Decoder(ComparisonRecord), 2 * QUEUE_BYTES_MAX
+)
+
+
+class RequestMirror:
+    """Queues the request copies that this node receives, and runs the comparison while the node leads.
+
+    Args:
+        read: Reads a path of WHOOSH.
+        peers: It is None for a node without peers.
+    """
+
+    def __init__(self, node: Node, read: DocumentReader, peers: PeerConnections | None = None) -> None:
         self._node, self._peers, self._read = node, peers, read
-        self._queue: deque[Mirrored] = deque()
+        self._queue: deque[MirroredRequest] = deque()
         self._bytes = self._lost = 0
-        self._unsent = Received()
-        self._comparison: Comparison | None = None
-        self.record = Record()
+        self._unsent = MirroredBatch()
+        self._comparison: ShadowComparison | None = None
+        self.record = ComparisonRecord()
 
     @property
-    def is_on(self) -> bool:
-        """Whether there is a WHOOSH to compare with."""
+    def is_enabled(self) -> bool:
+        """Return whether a WHOOSH is configured to compare with."""
         return bool(self._node.config.whoosh.legacy_url)
 
     @property
-    def summary(self) -> Summary:
-        """How far SWOOSH agrees with WHOOSH."""
+    def summary(self) -> ComparisonSummary:
+        """Return how far each part of SWOOSH agrees with WHOOSH."""
         return self.record.summary
 
-    def offer(self, method: str, path: str, body: bytes) -> None:
-        """Take a copy of a request to WHOOSH. Never waits or raises; a copy that does not fit is counted as lost."""
-        copy = Mirrored(self._node.signer.now_ms, method, path, body)
-        if not self.is_on or not copy.changes_projects:
+    def enqueue_copy(self, method: str, path: str, body: bytes) -> None:
+        """Queue a copy of a request to WHOOSH, without waiting or raising. Count a copy that does not fit as lost."""
+        copy = MirroredRequest(self._node.signer.now_ms, method, path, body)
+        if not self.is_enabled or not copy.may_change_projects:
             return
         if len(self._queue) >= QUEUE_MAX or self._bytes + len(body) > QUEUE_BYTES_MAX:
-            self.lose()
+            self.count_lost_copy()
             return
         self._queue.append(copy)
         self._bytes += len(body)
 
-    def lose(self) -> None:
-        """Count a copy that could not be taken."""
+    def count_lost_copy(self) -> None:
+        """Count a copy that could not be queued."""
         self._lost += 1
 
     async def run(self) -> None:
-        """Compare, or pass on what was received, until cancelled. A fault in here must not stop the node."""
-        while self.is_on:
-            await self._node.clock.sleep(ROUND_SECONDS)
+        """Run a round every second until cancelled. Log any error, because it must not stop the node."""
+        while self.is_enabled:
+            await self._node.clock.sleep(ROUND_INTERVAL_SECONDS)
             try:
-                await self.round()
+                await self.run_round()
             except Exception:
                 _log.exception("comparison with WHOOSH failed")
                 self._comparison = None
-                self.record = self.record.incomplete(self._node.signer.now_ms, "the comparison failed; see the log")
+                self.record = self.record.with_gap(self._node.signer.now_ms, "the comparison failed; see the log")
 
-    async def round(self) -> None:
-        """Compare once if this node leads, else exchange what is new with the leader."""
-        node, heard = self._node, await self.translated()
+    async def run_round(self) -> None:
+        """Compare once if this node is the leader. Otherwise, send the new requests to the leader and get its
+        record.
+        """
+        node, batch = self._node, await self.drain_queue()
         if node.raft.leader == node.config.node_id and node.health.caught_up:
-            self.take(heard)
+            self.add_batch(batch)
             assert self._comparison is not None
-            await self._comparison.round(self._read, node.signer.now_ms)
+            await self._comparison.run_round(self._read, node.signer.now_ms)
             self.record = self._comparison.record
             return
         self._comparison = None
-        self._unsent = heard
+        self._unsent = batch
         if node.raft.leader and self._peers is not None:
-            await self._send(node.raft.leader, heard)
+            await self._send_to_leader(node.raft.leader, batch)
 
-    def take(self, heard: Received) -> None:
-        """Add to the comparison what this node or another one received."""
+    def add_batch(self, heard: MirroredBatch) -> None:
+        """Add the requests that this or another node has received to the comparison."""
         if self._comparison is None:
-            self._comparison = Comparison(self._node.machine.build, self.record, self._node.clock)
+            self._comparison = ShadowComparison(self._node.machine.build, self.record, self._node.clock)
         comparison = self._comparison
-        if heard.record is not None and heard.record.total > comparison.record.total:
+        if heard.record is not None and heard.record.compared_count > comparison.record.compared_count:
             comparison.record = heard.record
-        comparison.take(heard.events)
+        comparison.add_events(heard.events)
         for each in heard.unmapped:
-            comparison.record = comparison.record.not_mapped(each.request, each.at_ms, each.cause)
+            comparison.record = comparison.record.with_unmapped_request(each.request, each.at_ms, each.cause)
         if heard.lost:
             why = f"{heard.lost} requests came faster than they could be taken"
-            comparison.record = comparison.record.incomplete(self._node.signer.now_ms, why)
+            comparison.record = comparison.record.with_gap(self._node.signer.now_ms, why)
         self.record = comparison.record
 
-    async def translated(self) -> Received:
-        """What the queue holds, and what could not be sent before."""
+    async def drain_queue(self) -> MirroredBatch:
+        """Translate the queued copies into a batch, which also includes the events that could not be sent earlier."""
         events, unmapped, record = list(self._unsent.events), list(self._unsent.unmapped), self._unsent.record
         lost, self._lost = self._unsent.lost + self._lost, 0
         while self._queue and len(events) < QUEUE_MAX:
@@ -149,60 +157,73 @@ class Mirror:
             self._bytes -= len(copy.body)
             await self._node.clock.sleep(0)
             try:
-                event = event_of(copy, self._node.config.whoosh)
+                event = translate_request(copy, self._node.config.whoosh)
                 events += [] if event is None else [event]
             except Malformed as error:
-                unmapped.append(Unmapped(copy.at_ms, f"{copy.method} {copy.path[:200]}", error.reason[:200]))
-        self._unsent = Received()
-        return Received(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
+                unmapped.append(UnmappedRequest(copy.at_ms, f"{copy.method} {copy.path[:200]}", error.reason[:200]))
+        self._unsent = MirroredBatch()
+        return MirroredBatch(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
 
-    async def _send(self, leader: str, heard: Received) -> None:
+    async def _send_to_leader(self, leader: str, heard: MirroredBatch) -> None:
         assert self._peers is not None
         try:
-            leaders = await within(self._node.clock, ANSWER_SECONDS, RECEIVED.ask(self._peers, leader, heard))
-            is_shorter = leaders.total < self.record.total
-            self._unsent = Received(record=self.record if is_shorter else None)
+            leaders = await run_with_timeout(
+                self._node.clock, LEADER_TIMEOUT_SECONDS, MIRRORED_BATCH_CALL.send_to_peer(self._peers, leader, heard)
+            )
+            is_shorter = leaders.compared_count < self.record.compared_count
+            self._unsent = MirroredBatch(record=self.record if is_shorter else None)
             self.record = self.record if is_shorter else leaders
-        except (Unreachable, TimeoutError) as error:
+        except (UnreachableError, TimeoutError) as error:
             _log.debug("the leader did not take mirrored requests", reason=str(error))
 
     # --- routes -------------------------------------------------------------------------------------------------------
 
-    def routes(self) -> list[web.RouteDef]:
-        """The routes for callers."""
+    def build_routes(self) -> list[web.RouteDef]:
+        """Return the HTTP routes for clients."""
         return [
             web.get("/shadow", self.get_shadow),
             web.get("/shadow/report", self.get_report),
-            web.post(PREFIX + "/{path:.*}", self.post_copy),
+            web.post(MIRROR_PATH_PREFIX + "/{path:.*}", self.post_copy),
         ]
 
     async def post_copy(self, request: web.Request) -> web.Response:
-        """Take a copy of a request from a trusted proxy. What the copy says never changes the answer."""
-        if not self.is_on:
-            return responses.refuse(Code.NOT_IMPLEMENTED, "there is no WHOOSH to compare with: set whoosh.legacy_url")
-        if not is_from_proxy(request):
+        """Accept a copy of a request from a trusted proxy. The content of the copy never affects the response."""
+        if not self.is_enabled:
+            return responses.build_refusal_response(
+                Code.NOT_IMPLEMENTED, "there is no WHOOSH to compare with: set whoosh.legacy_url"
+            )
+        if not is_from_trusted_proxy(request):
             reason = f"copies are taken from trusted proxies only, not from {request.remote}"
-            return responses.refuse(Code.NOT_AUTHORISED, reason, help="add its address to http.trusted_proxies")
-        path = request.rel_url.raw_path_qs.removeprefix(PREFIX)
+            return responses.build_refusal_response(
+                Code.NOT_AUTHORISED, reason, help="add its address to http.trusted_proxies"
+            )
+        path = request.rel_url.raw_path_qs.removeprefix(MIRROR_PATH_PREFIX)
         try:
-            body = await whole_body(request, limits.BODY_BYTES_MAX, self._node.clock, request.app[LIMITS].body)
+            body = await read_limited_body(
+                request, limits.BODY_BYTES_MAX, self._node.clock, request.app[LIMITS_APP_KEY].body
+            )
         except Malformed:
-            self.lose()
+            self.count_lost_copy()
         else:
-            self.offer(request.method, path, body)
-        return responses.no_content()
+            self.enqueue_copy(request.method, path, body)
+        return responses.build_no_content_response()
 
     async def get_shadow(self, _: web.Request) -> web.Response:
-        """The summary, by part. All zero if nothing was compared yet."""
-        return responses.ok(msgspec.to_builtins(self.summary))
+        """Respond with the summary of each part. All counts are zero if nothing has been compared yet."""
+        return responses.build_ok_response(msgspec.to_builtins(self.summary))
 
     async def get_report(self, _: web.Request) -> web.Response:
-        """All that was found: the summary, counts by field, examples, and what could not be compared."""
-        return responses.ok(msgspec.to_builtins(self.record))
+        """Respond with the full record: the summary, counts by field, examples, and the requests that could not be
+        compared.
+        """
+        return responses.build_ok_response(msgspec.to_builtins(self.record))
 
-    async def take_received(self, _: web.Request, peer: str, heard: Received) -> Record:
-        """Take what another member received, and answer with the record. Only the leader does."""
+    async def handle_peer_batch(self, _: web.Request, peer: str, heard: MirroredBatch) -> ComparisonRecord:
+        """Add another member's batch to the comparison, and return the record.
+
+        Refuse it unless this node is the leader.
+        """
         if self._node.raft.leader != self._node.config.node_id:
             raise Malformed("only the leader takes mirrored requests", Code.NOT_AUTHORISED)
-        self.take(heard)
+        self.add_batch(heard)
         return self.record

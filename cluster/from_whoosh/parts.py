@@ -1,4 +1,6 @@
-"""The parts of WHOOSH that are switched on their own, and who answers a call: WHOOSH itself, or this cluster."""
+"""Defines the parts of WHOOSH that are switched separately, and decides whether WHOOSH or this cluster answers a
+call.
+"""
 
 from __future__ import annotations
 
@@ -8,13 +10,16 @@ from swoosh import log_time
 from swoosh.machine import Machine
 
 PartName = Literal["council", "ingestion", "execution"]
-PARTS: tuple[PartName, ...] = get_args(PartName)
+WHOOSH_PARTS: tuple[PartName, ...] = get_args(PartName)
 
-Route = Literal["legacy", "shadow", "swoosh"]
-"""legacy: WHOOSH answers. shadow: WHOOSH answers, and the call is compared. swoosh: SWOOSH answers, and WHOOSH is told,
-so that one can turn back."""
+RoutingMode = Literal["legacy", "shadow", "swoosh"]
+"""With `legacy`, WHOOSH answers.
 
-_PATHS: tuple[tuple[str, PartName], ...] = (
+With `shadow`, WHOOSH answers and the call is compared. With `swoosh`, SWOOSH answers and forwards the change to WHOOSH,
+so that the switch can be undone.
+"""
+
+_PART_BY_PATH_PREFIX: tuple[tuple[str, PartName], ...] = (
     ("/api/v1/tasks/ingest", "ingestion"),
     ("/webhooks/", "ingestion"),
     ("/api/v1/tasks", "execution"),
@@ -27,28 +32,33 @@ _PATHS: tuple[tuple[str, PartName], ...] = (
     ("/api/v1/topology", "council"),
     ("/api/v1/assignments/", "council"),
 )
-"""The beginning of a path, and the part that it belongs to. The first that fits counts."""
+"""Pairs each path prefix with the part that it belongs to. The first match wins."""
 
 
-def part_of(path: str) -> PartName | None:
-    """The part that a path of WHOOSH belongs to. None for what SWOOSH does not replace, such as logins."""
+def find_part_for_path(path: str) -> PartName | None:
+    """Return the part that a path of WHOOSH belongs to.
+
+    Return None for paths that SWOOSH does not replace, such as logins.
+    """
     if path.endswith("/submissions"):
         return "execution"
-    return next((part for begins, part in _PATHS if path.startswith(begins)), None)
+    return next((part for begins, part in _PART_BY_PATH_PREFIX if path.startswith(begins)), None)
 
 
-def route_of(machine: Machine, part: PartName | None, now_ms: int) -> Route:
-    """How calls of a part are answered now. What belongs to no part stays with WHOOSH."""
+def get_routing_mode(machine: Machine, part: PartName | None, now_ms: int) -> RoutingMode:
+    """Return how the calls of a part are routed now. Calls that belong to no part stay with WHOOSH."""
     if part is None:
         return "legacy"
     flag = machine.registry.cluster.flags.values.get(f"route.{part}")
-    route: Route = "swoosh" if flag is None else flag.value  # type: ignore[assignment] # the guard flag_sound
-    return "shadow" if route == "swoosh" and bypass_until_ms(machine, now_ms) else route
+    route: RoutingMode = "swoosh" if flag is None else flag.value  # type: ignore[assignment] # the guard flag_sound
+    return "shadow" if route == "swoosh" and get_bypass_end_ms(machine, now_ms) else route
 
 
-def bypass_until_ms(machine: Machine, now_ms: int) -> int:
-    """Until when everything goes to WHOOSH, in milliseconds since 1970; 0 if there is no bypass."""
+def get_bypass_end_ms(machine: Machine, now_ms: int) -> int:
+    """Return the time until which all calls go to WHOOSH, in milliseconds since 1970. Return 0 if there is no
+    bypass.
+    """
     flag = machine.registry.cluster.flags.values.get("bypass")
-    if flag is None or flag.value != "on" or not log_time.has_transition(machine.chart):
+    if flag is None or flag.value != "on" or not log_time.has_clock_accepted_transition(machine.chart):
         return 0
     return flag.expires_ms if now_ms < flag.expires_ms else 0

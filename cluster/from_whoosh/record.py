@@ -1,4 +1,7 @@
-"""What the comparison found. The leader writes it, and the other members keep a copy to go on from."""
+"""Holds the results of the comparison.
+
+The leader writes the record, and the other members keep a copy to continue from.
+"""
 
 from __future__ import annotations
 
@@ -7,25 +10,25 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from cluster.from_whoosh.fields import Difference
-from cluster.from_whoosh.parts import PARTS, PartName
+from cluster.from_whoosh.fields import FieldDifference
+from cluster.from_whoosh.parts import WHOOSH_PARTS, PartName
 
-EXAMPLES = 200
-CAUSES = 100
-GAP_SHOWN_MS = 10_000
-"""How long the comparison is called incomplete after a gap, so that whoever looks now and then sees it."""
+EXAMPLES_KEPT_MAX = 200
+UNMAPPED_CAUSES_MAX = 100
+GAP_VISIBLE_MS = 10_000
+"""The comparison is reported as incomplete for this long after a gap, so that occasional polling notices the gap."""
 
 
-class Part(msgspec.Struct, frozen=True):
-    """The comparison of one part. Times in milliseconds since 1970, 0 for never.
+class PartComparison(msgspec.Struct, frozen=True):
+    """Summarizes the comparison of one part. Times are in milliseconds since 1970, and 0 means never.
 
     Attributes:
-        compared: how many events were compared.
-        differences: how many differences were found.
-        clean_since_ms: since when there was no difference and no gap.
-        last_event_ms: when the newest event arrived.
-        differed_ms: when the newest difference was found.
-        incomplete: events were lost, or WHOOSH could not be read, so the comparison has a gap now.
+        compared: Counts the compared events.
+        differences: Counts the differences.
+        clean_since_ms: There has been no difference and no gap since this time.
+        last_event_ms: The newest event arrived at this time.
+        differed_ms: The newest difference was found at this time.
+        incomplete: The comparison has a gap now, because events were lost or WHOOSH could not be read.
     """
 
     compared: int = 0
@@ -36,78 +39,83 @@ class Part(msgspec.Struct, frozen=True):
     incomplete: bool = False
 
 
-Summary = dict[PartName, Part]
+ComparisonSummary = dict[PartName, PartComparison]
 
 
-def nothing_compared() -> Summary:
-    """The summary at the beginning."""
-    return dict.fromkeys(PARTS, Part())
+def build_empty_summary() -> ComparisonSummary:
+    """Return the summary of a comparison that has not begun yet."""
+    return dict.fromkeys(WHOOSH_PARTS, PartComparison())
 
 
-class Unmapped(msgspec.Struct, frozen=True):
-    """Requests for which there is no transition: the cause, how many, and the newest."""
+class UnmappedRequestCount(msgspec.Struct, frozen=True):
+    """Counts the requests that correspond to no transition for one cause, and names the newest of them."""
 
     count: int
     request: str
     at_ms: int
 
 
-class Record(msgspec.Struct, frozen=True):
-    """Everything that a report tells. Times in milliseconds since 1970.
+class ComparisonRecord(msgspec.Struct, frozen=True):
+    """Holds all results that a comparison report shows. Times are in milliseconds since 1970.
 
     Attributes:
-        counts: {field: {kind of difference: how many}}.
-        examples: the newest differences.
-        unmapped: {cause: the requests that cannot be compared}.
-        gap: why the comparison was incomplete the last time, and `gap_ms` when.
+        counts: Counts the differences by field and then by kind.
+        examples: Holds the newest differences.
+        unmapped: Maps each cause to the requests that cannot be compared.
+        gap: Says why the comparison was last incomplete, and `gap_ms` says when.
     """
 
-    summary: Summary = msgspec.field(default_factory=nothing_compared)
+    summary: ComparisonSummary = msgspec.field(default_factory=build_empty_summary)
     counts: dict[str, dict[str, int]] = {}
-    examples: tuple[Difference, ...] = ()
-    unmapped: dict[str, Unmapped] = {}
+    examples: tuple[FieldDifference, ...] = ()
+    unmapped: dict[str, UnmappedRequestCount] = {}
     gap: str = ""
     gap_ms: int = 0
 
-    def heard(self, part: PartName, at_ms: int) -> Record:
-        """An event arrived."""
-        return self._with(part, last_event_ms=max(at_ms, self.summary[part].last_event_ms))
+    def with_event_arrival(self, part: PartName, at_ms: int) -> ComparisonRecord:
+        """Return a copy that records the arrival of an event."""
+        return self._replace_part_fields(part, last_event_ms=max(at_ms, self.summary[part].last_event_ms))
 
-    def compared(self, parts: Iterable[PartName]) -> Record:
-        """One event of each of these parts was compared."""
+    def with_compared_events(self, parts: Iterable[PartName]) -> ComparisonRecord:
+        """Return a copy that counts one compared event for each of the given parts."""
         record = self
         for part in parts:
-            record = record._with(part, compared=record.summary[part].compared + 1)
+            record = record._replace_part_fields(part, compared=record.summary[part].compared + 1)
         return record
 
-    def differs(self, found: Iterable[Difference]) -> Record:
-        """These differences were found."""
+    def with_differences(self, found: Iterable[FieldDifference]) -> ComparisonRecord:
+        """Return a copy that includes these differences."""
         record = self
         for each in found:
             kinds = record.counts.get(each.field, {})
             count = record.summary[each.part].differences + 1
             record = replace(
-                record._with(each.part, differences=count, differed_ms=each.at_ms, clean_since_ms=each.at_ms),
+                record._replace_part_fields(
+                    each.part, differences=count, differed_ms=each.at_ms, clean_since_ms=each.at_ms
+                ),
                 counts={**record.counts, each.field: {**kinds, each.kind: kinds.get(each.kind, 0) + 1}},
-                examples=(*record.examples, each)[-EXAMPLES:],
+                examples=(*record.examples, each)[-EXAMPLES_KEPT_MAX:],
             )
         return record
 
-    def not_mapped(self, request: str, at_ms: int, cause: str) -> Record:
-        """A request stands for no transition."""
-        if cause not in self.unmapped and len(self.unmapped) >= CAUSES:
+    def with_unmapped_request(self, request: str, at_ms: int, cause: str) -> ComparisonRecord:
+        """Return a copy that counts a request which corresponds to no transition."""
+        if cause not in self.unmapped and len(self.unmapped) >= UNMAPPED_CAUSES_MAX:
             cause = "other causes"
         count = self.unmapped[cause].count + 1 if cause in self.unmapped else 1
-        return replace(self, unmapped={**self.unmapped, cause: Unmapped(count, request, at_ms)})
+        return replace(self, unmapped={**self.unmapped, cause: UnmappedRequestCount(count, request, at_ms)})
 
-    def incomplete(self, now_ms: int, why: str) -> Record:
-        """Something was not compared, so nobody can say that there was no difference."""
+    def with_gap(self, now_ms: int, why: str) -> ComparisonRecord:
+        """Return a copy that records a gap.
+
+        Some events were not compared, so the period without differences starts over.
+        """
         parts = {name: replace(part, incomplete=True, clean_since_ms=0) for name, part in self.summary.items()}
         return replace(self, summary=parts, gap=why, gap_ms=now_ms)
 
-    def complete(self, now_ms: int) -> Record:
-        """A round read all that it needed."""
-        is_shown = now_ms - self.gap_ms < GAP_SHOWN_MS
+    def with_completed_round(self, now_ms: int) -> ComparisonRecord:
+        """Return a copy that records a round which could read all the data that it needed."""
+        is_shown = now_ms - self.gap_ms < GAP_VISIBLE_MS
         parts = {
             name: replace(part, incomplete=part.incomplete and is_shown, clean_since_ms=part.clean_since_ms or now_ms)
             for name, part in self.summary.items()
@@ -115,9 +123,9 @@ class Record(msgspec.Struct, frozen=True):
         return replace(self, summary=parts)
 
     @property
-    def total(self) -> int:
-        """How many events were compared."""
+    def compared_count(self) -> int:
+        """Return the number of compared events in all parts."""
         return sum(part.compared for part in self.summary.values())
 
-    def _with(self, name: PartName, **changes: int) -> Record:
+    def _replace_part_fields(self, name: PartName, **changes: int) -> ComparisonRecord:
         return replace(self, summary={**self.summary, name: replace(self.summary[name], **changes)})

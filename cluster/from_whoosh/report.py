@@ -1,4 +1,4 @@
-"""The record of the comparison for people: lines for a terminal, and one page to send to somebody.
+"""Formats the record of the comparison as tables for a terminal, or as an HTML page that can be shared.
 
 The page needs no other file. Its texts come from callers of WHOOSH, so each is escaped.
 """
@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from html import escape
 
-from cluster.from_whoosh.fields import COMPARED
-from cluster.from_whoosh.record import Part, Record
-from swoosh.hlc import duration_text, time_text
+from cluster.from_whoosh.fields import COMPARED_FIELDS
+from cluster.from_whoosh.record import ComparisonRecord, PartComparison
+from swoosh.hlc import duration_text, format_timestamp
 
-EXAMPLES = 20
-KINDS = {
+EXAMPLES_SHOWN_MAX = 20
+DIFFERENCE_LABELS = {
     "missing_here": "missing in SWOOSH",
     "missing_there": "missing in WHOOSH",
     "other_value": "another value",
@@ -23,61 +23,69 @@ FIELD_COLUMNS = ("WHAT", "DIFFERENCE", "COUNT")
 EXAMPLE_COLUMNS = ("TIME", "PROJECT", "WHAT", "DIFFERENCE", "SWOOSH", "WHOOSH", "CAUSE")
 UNMAPPED_COLUMNS = ("NOT COMPARED BECAUSE", "COUNT", "NEWEST REQUEST")
 
-Rows = list[tuple[str, ...]]
+TableRows = list[tuple[str, ...]]
 
 
-def verdict(record: Record, now_ms: int) -> str:
-    """One sentence: whether both systems agree."""
+def format_verdict(record: ComparisonRecord, now_ms: int) -> str:
+    """Say in one line whether both systems agree."""
     parts = record.summary.values()
     if not any(part.clean_since_ms for part in parts):
         return f"Nothing can be said yet: {record.gap or 'nothing was compared'}."
     since = max(part.clean_since_ms for part in parts)
     if any(part.incomplete for part in parts):
         return f"The comparison is incomplete: {record.gap}."
-    if not record.total:
+    if not record.compared_count:
         return "Nothing can be said yet: no request was compared."
-    return f"SWOOSH and WHOOSH have agreed for {duration_text(now_ms - since)}. {record.total} events were compared."
+    return (
+        f"SWOOSH and WHOOSH have agreed for {duration_text(now_ms - since)}. "
+        f"{record.compared_count} events were compared."
+    )
 
 
-def tables(record: Record) -> Iterator[tuple[tuple[str, ...], Rows]]:
-    """Each table with its columns. Empty ones are left out."""
-    yield PART_COLUMNS, [_part(name, part) for name, part in record.summary.items()]
-    counted: Rows = [
-        (_words(field), KINDS[kind], str(count))
+def build_report_tables(record: ComparisonRecord) -> Iterator[tuple[tuple[str, ...], TableRows]]:
+    """Yield the columns and rows of each table that is not empty."""
+    yield PART_COLUMNS, [_format_part_row(name, part) for name, part in record.summary.items()]
+    counted: TableRows = [
+        (_get_field_label(field), DIFFERENCE_LABELS[kind], str(count))
         for field, kinds in sorted(record.counts.items())
         for kind, count in kinds.items()
     ]
-    examples: Rows = [
+    examples: TableRows = [
         (
-            *(_time(each.at_ms), each.project, f"{_words(each.field)} {each.item}".strip(), KINDS[each.kind]),
+            *(
+                _format_utc_time(each.at_ms),
+                each.project,
+                f"{_get_field_label(each.field)} {each.item}".strip(),
+                DIFFERENCE_LABELS[each.kind],
+            ),
             *(each.here or "-", each.there or "-", each.cause or "-"),
         )
-        for each in reversed(record.examples[-EXAMPLES:])
+        for each in reversed(record.examples[-EXAMPLES_SHOWN_MAX:])
     ]
-    unmapped: Rows = [(cause, str(each.count), each.request) for cause, each in sorted(record.unmapped.items())]
+    unmapped: TableRows = [(cause, str(each.count), each.request) for cause, each in sorted(record.unmapped.items())]
     for columns, rows in ((FIELD_COLUMNS, counted), (EXAMPLE_COLUMNS, examples), (UNMAPPED_COLUMNS, unmapped)):
         if rows:
             yield columns, rows
 
 
-def _time(ms: int) -> str:
-    """A time for people, to the second."""
-    return time_text(ms)[:19].replace("T", " ") + " UTC"
+def _format_utc_time(ms: int) -> str:
+    """Format a time in UTC, to the second."""
+    return format_timestamp(ms)[:19].replace("T", " ") + " UTC"
 
 
-def _words(field: str) -> str:
-    """What people call a field, or a project as a whole."""
-    return COMPARED[field].words if field in COMPARED else {"Meta": "project"}.get(field, field)
+def _get_field_label(field: str) -> str:
+    """Return the display name of a field, or "project" for a project as a whole."""
+    return COMPARED_FIELDS[field].words if field in COMPARED_FIELDS else {"Meta": "project"}.get(field, field)
 
 
-def _part(name: str, part: Part) -> tuple[str, ...]:
-    since, last = (_time(ms) if ms else "never" for ms in (part.clean_since_ms, part.last_event_ms))
+def _format_part_row(name: str, part: PartComparison) -> tuple[str, ...]:
+    since, last = (_format_utc_time(ms) if ms else "never" for ms in (part.clean_since_ms, part.last_event_ms))
     return name, str(part.compared), str(part.differences), since, last, "no" if part.incomplete else "yes"
 
 
-def page(record: Record, now_ms: int) -> str:
-    """The report as one HTML page."""
-    shown = "".join(_table(columns, rows) for columns, rows in tables(record))
+def render_html_report(record: ComparisonRecord, now_ms: int) -> str:
+    """Render the report as one HTML page."""
+    shown = "".join(_render_html_table(columns, rows) for columns, rows in build_report_tables(record))
     return f"""<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -92,13 +100,13 @@ th, td {{ text-align: left; vertical-align: top; padding: .3rem .8rem; border-bo
 th, td:first-child {{ white-space: nowrap }}
 </style>
 <h1>SWOOSH compared with WHOOSH</h1>
-<p><strong>{escape(verdict(record, now_ms))}</strong></p>
-<p>As of {escape(_time(now_ms))}. SWOOSH gets a copy of each request to WHOOSH and compares the results.</p>
+<p><strong>{escape(format_verdict(record, now_ms))}</strong></p>
+<p>As of {escape(_format_utc_time(now_ms))}. SWOOSH gets a copy of each request to WHOOSH and compares the results.</p>
 {shown}</html>
 """
 
 
-def _table(columns: tuple[str, ...], rows: Rows) -> str:
+def _render_html_table(columns: tuple[str, ...], rows: TableRows) -> str:
     named = (column if column in ("SWOOSH", "WHOOSH") else column.capitalize() for column in columns)
     head = "".join(f"<th>{escape(column)}" for column in named)
     body = "".join("<tr>" + "".join(f"<td>{escape(cell)}" for cell in row) for row in rows)

@@ -1,8 +1,8 @@
-"""``swoosh simulate whoosh``: a simulated WHOOSH, to practise replacing it.
+"""Implements ``swoosh simulate whoosh``, a simulated WHOOSH for rehearsing the migration.
 
 It has WHOOSH's routes and a database of its own (simulated_records.py). It offers open roles to the agents that
-register, so `swoosh simulate agent` works with it. To see whether a comparison finds differences, tell it to go wrong:
-`--plant` or `PATCH /control` name the next faults, and each of them meets one request that changes something.
+register, so `swoosh simulate agent` works with it. To see whether a comparison finds differences, inject faults with
+`--plant` or `PATCH /control`. Each fault affects one request that changes something.
 """
 
 from __future__ import annotations
@@ -18,72 +18,79 @@ import click
 import msgspec
 from aiohttp import web
 
-from cluster.from_whoosh.simulated_records import Answer, Event, Records, text
+from cluster.from_whoosh.simulated_records import (
+    WhooshDatabase,
+    WhooshJsonResponse,
+    WhooshWriteRequest,
+    get_first_text_field,
+)
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.standins.serving import add_control, serve
-from swoosh.errors import UNREADABLE
+from cluster.standins.serving import add_control_routes, serve_until_stopped
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
-Fault = Literal["lost", "extra", "changed", "late", "reordered"]
-FAULTS: tuple[Fault, ...] = get_args(Fault)
-"""The caller always gets the normal answer, but the database is changed otherwise.
+InjectedFault = Literal["lost", "extra", "changed", "late", "reordered"]
+INJECTABLE_FAULTS: tuple[InjectedFault, ...] = get_args(InjectedFault)
+"""Lists the faults that can be injected.
 
-lost: not at all. extra: once more, for something that nobody asked for. changed: with another value. late: after
-`late_seconds`. reordered: after the next change.
+The caller always gets the normal response, but the database is changed differently.
+
+A `lost` change is not made. An `extra` fault adds a change that nobody requested. A `changed` fault stores another
+value. A `late` change is made after `late_seconds`, and a `reordered` one after the next change.
 """
-OFFER_SECONDS = 2.0
-ROLES = ("tech-lead", "developer")
+ROLE_OFFER_INTERVAL_SECONDS = 2.0
+DEFAULT_CORE_ROLES = ("tech-lead", "developer")
 
 
-class Behaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The faults that the next changes meet, in order, and how late a late change is."""
+class WhooshFaultSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Lists the faults for the next changes in order, and sets the delay of a late change."""
 
-    plant: tuple[Fault, ...] = ()
+    plant: tuple[InjectedFault, ...] = ()
     late_seconds: float = 3.0
 
 
-class Whoosh:
-    """Applies requests to the records, with the planted faults. Does not handle connections."""
+class SimulatedWhoosh:
+    """Applies requests to the database, with the injected faults. It does not handle connections."""
 
-    def __init__(self, records: Records, behaviour: Behaviour, clock: Clock) -> None:
+    def __init__(self, records: WhooshDatabase, behaviour: WhooshFaultSettings, clock: Clock) -> None:
         self.records, self.behaviour, self._clock = records, behaviour, clock
         self.asked = 0
         """The number of requests received."""
-        self.watchers: set[asyncio.Queue[Event]] = set()
-        self._held_back: list[Event] = []
+        self.watchers: set[asyncio.Queue[WhooshWriteRequest]] = set()
+        self._held_back: list[WhooshWriteRequest] = []
 
-    def change(self, event: Event) -> Answer:
-        """Apply an event, or do what the next planted fault makes of it."""
+    def apply_with_next_fault(self, event: WhooshWriteRequest) -> WhooshJsonResponse:
+        """Apply an event, modified by the next injected fault if there is one."""
         fault, *rest = self.behaviour.plant or ("",)
-        answer = self._apply(event, keep=fault not in ("lost", "changed", "late", "reordered"))
+        answer = self._apply_event(event, keep=fault not in ("lost", "changed", "late", "reordered"))
         if answer.status >= 300 or event.kind in ("register", "report"):
             return answer
-        if fault == "extra" and self._apply(one_more(event, self.records)).status >= 300:
+        if fault == "extra" and self._apply_event(build_extra_event(event, self.records)).status >= 300:
             rest = [fault, *rest]  # nothing like it is possible now, so the next change meets this fault
         self.behaviour = msgspec.structs.replace(self.behaviour, plant=tuple(rest))
         if fault == "changed":
-            self._apply(otherwise(event))
+            self._apply_event(alter_event_value(event))
         elif fault == "late":
-            self._clock.call_later(self.behaviour.late_seconds, lambda: self._apply_late(event))
+            self._clock.call_later(self.behaviour.late_seconds, lambda: self._apply_late_event(event))
         elif fault == "reordered":
             self._held_back.append(event)
             return answer
         while self._held_back:
-            self._apply(self._held_back.pop())
+            self._apply_event(self._held_back.pop())
         for watcher in self.watchers:
             watcher.put_nowait(event)
         return answer
 
-    def _apply_late(self, event: Event) -> None:
-        self._apply(event)
+    def _apply_late_event(self, event: WhooshWriteRequest) -> None:
+        self._apply_event(event)
 
-    def _apply(self, event: Event, *, keep: bool = True) -> Answer:
-        return self.records.apply(event, self._clock.wall_us() // 1000, keep=keep)
+    def _apply_event(self, event: WhooshWriteRequest, *, keep: bool = True) -> WhooshJsonResponse:
+        return self.records.apply_request(event, self._clock.wall_us() // 1000, keep=keep)
 
 
-def otherwise(event: Event) -> Event:
-    """The same event with another value: another agent, or another text if there is no agent."""
+def alter_event_value(event: WhooshWriteRequest) -> WhooshWriteRequest:
+    """Return the event with another value: another agent, or another text if it has no agent."""
     said = dict(event.said)
-    agent = text(said, "agent_id", "agent")
+    agent = get_first_text_field(said, "agent_id", "agent")
     if event.kind == "complete":
         said |= {"artifacts": ["ucxl://any:any@any:another/*^/"]}
     elif agent:
@@ -95,8 +102,8 @@ def otherwise(event: Event) -> Event:
     return event._replace(said=said)
 
 
-def one_more(event: Event, records: Records) -> Event:
-    """An event like this one that nobody asked for."""
+def build_extra_event(event: WhooshWriteRequest, records: WhooshDatabase) -> WhooshWriteRequest:
+    """Return a similar event that nobody requested."""
     if event.kind == "role":
         council = records.read_council(event.subject).document
         roles = [role for kind in ("core_roles", "optional_roles") for role in council[kind] if not role["agent_id"]]
@@ -106,14 +113,14 @@ def one_more(event: Event, records: Records) -> Event:
         others = [task["id"] for task in records.read_tasks("open", project)]
         return event._replace(kind="claim", subject=next(iter(others), ""))
     if event.kind == "project":
-        name = text(event.said, "council_id", "project_id", "id", "project_name", "name")
+        name = get_first_text_field(event.said, "council_id", "project_id", "id", "project_name", "name")
         return event._replace(subject=f"{event.subject or name}-extra")
     return event._replace(said={**event.said, "issue": {"title": "extra", "url": "https://git.example/extra"}})
 
 
 # --- routes -----------------------------------------------------------------------------------------------------------
 
-CHANGES = {
+EVENT_KIND_BY_PATH = {
     "/api/v1/projects": "project",
     "/api/v1/opportunities/council": "project",
     "/api/v1/councils/{id}/claims": "role",
@@ -124,33 +131,33 @@ CHANGES = {
     "/api/v1/agents/register": "register",
     "/api/v1/agents/{id}/status": "report",
 }
-"""{path of a POST: the kind of event}."""
+"""Maps the path of each POST route to its kind of event."""
 
 
-def application(whoosh: Whoosh, clock: Clock) -> web.Application:
-    """The routes. Open roles are offered to agents as long as the application runs."""
+def build_whoosh_app(whoosh: SimulatedWhoosh, clock: Clock) -> web.Application:
+    """Build the web application with WHOOSH's routes. It offers open roles to agents as long as it runs."""
     records = whoosh.records
-    app = web.Application(middlewares=[_counted(whoosh)])
-    for path, kind in CHANGES.items():
-        app.router.add_post(path, _changes(whoosh, kind))
-    app.router.add_post("/webhooks/gitea", _webhook(whoosh))
-    app.router.add_get("/api/v1/teams/{id}/activity", _activity(whoosh))
+    app = web.Application(middlewares=[_build_counting_middleware(whoosh)])
+    for path, kind in EVENT_KIND_BY_PATH.items():
+        app.router.add_post(path, _build_change_handler(whoosh, kind))
+    app.router.add_post("/webhooks/gitea", _build_webhook_handler(whoosh))
+    app.router.add_get("/api/v1/teams/{id}/activity", _build_activity_handler(whoosh))
 
-    def get(path: str, read: Callable[[web.Request], Answer]) -> None:
+    def get(path: str, read: Callable[[web.Request], WhooshJsonResponse]) -> None:
         async def handler(request: web.Request) -> web.Response:
-            return _response(read(request))
+            return _build_json_response(read(request))
 
         app.router.add_get(path, handler)
 
-    def listed(name: str, rows: list[dict[str, Any]]) -> Answer:
-        return Answer(200, {name: rows, "total": len(rows)})
+    def listed(name: str, rows: list[dict[str, Any]]) -> WhooshJsonResponse:
+        return WhooshJsonResponse(200, {name: rows, "total": len(rows)})
 
-    def projects(_: web.Request) -> Answer:
-        names = [row["id"] for row in records.rows("SELECT id FROM projects ORDER BY id")]
+    def projects(_: web.Request) -> WhooshJsonResponse:
+        names = [row["id"] for row in records.query_rows("SELECT id FROM projects ORDER BY id")]
         return listed("projects", [records.read_project(name).document for name in names])
 
-    def agents(_: web.Request) -> Answer:
-        rows = records.rows("SELECT id AS agent_id, seen AS last_seen FROM agents ORDER BY id")
+    def agents(_: web.Request) -> WhooshJsonResponse:
+        rows = records.query_rows("SELECT id AS agent_id, seen AS last_seen FROM agents ORDER BY id")
         return listed("agents", rows)
 
     get("/api/v1/projects", projects)
@@ -162,8 +169,8 @@ def application(whoosh: Whoosh, clock: Clock) -> web.Application:
     get("/api/v1/tasks/{id}", lambda request: records.read_task(request.match_info["id"]))
     get("/api/v1/agents", agents)
     for path in ("/health", "/api/v1/status", "/admin/health/details"):
-        get(path, lambda _: Answer(200, {"status": "ok", "service": "whoosh", "version": "simulated"}))
-    add_control(app, whoosh)
+        get(path, lambda _: WhooshJsonResponse(200, {"status": "ok", "service": "whoosh", "version": "simulated"}))
+    add_control_routes(app, whoosh)
 
     async def offering(_: web.Application) -> AsyncIterator[None]:
         offers = asyncio.ensure_future(_offer_roles(records, clock))
@@ -174,7 +181,7 @@ def application(whoosh: Whoosh, clock: Clock) -> web.Application:
     return app
 
 
-def _counted(whoosh: Whoosh) -> Any:
+def _build_counting_middleware(whoosh: SimulatedWhoosh) -> Any:
     @web.middleware
     async def count(request: web.Request, handler: Callable[..., Awaitable[web.StreamResponse]]) -> web.StreamResponse:
         whoosh.asked += request.path != "/control"
@@ -183,50 +190,55 @@ def _counted(whoosh: Whoosh) -> Any:
     return count
 
 
-async def _body(request: web.Request) -> dict[str, Any]:
+async def _read_json_body(request: web.Request) -> dict[str, Any]:
     try:
         return msgspec.json.decode(await request.read(), type=dict[str, Any])
-    except UNREADABLE as error:
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise web.HTTPBadRequest(text=f"the body is no JSON object: {error}") from None
 
 
-def _response(answer: Answer) -> web.Response:
+def _build_json_response(answer: WhooshJsonResponse) -> web.Response:
     return web.Response(
         status=answer.status, body=msgspec.json.encode(answer.document), content_type="application/json"
     )
 
 
-def _changes(whoosh: Whoosh, kind: str) -> Callable[[web.Request], Awaitable[web.Response]]:
+def _build_change_handler(whoosh: SimulatedWhoosh, kind: str) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def post(request: web.Request) -> web.Response:
-        return _response(whoosh.change(Event(kind, request.match_info.get("id", ""), await _body(request))))
+        return _build_json_response(
+            whoosh.apply_with_next_fault(
+                WhooshWriteRequest(kind, request.match_info.get("id", ""), await _read_json_body(request))
+            )
+        )
 
     return post
 
 
-def _webhook(whoosh: Whoosh) -> Callable[[web.Request], Awaitable[web.Response]]:
+def _build_webhook_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def post(request: web.Request) -> web.Response:
         """A Design Brief issue creates a project; an issue labelled `bzzz-task` becomes a task."""
-        said = await _body(request)
-        issue, where = said.get("issue") or {}, said.get("repository") or {}
+        body = await _read_json_body(request)
+        issue, where = body.get("issue") or {}, body.get("repository") or {}
         labels = {label.get("name") for label in issue.get("labels") or ()}
         if "chorus-entrypoint" in labels:
-            name = f"{text(where, 'full_name', 'name').replace('/', '.').lower()}-{text(issue, 'number')}"
-            brief = f"{text(issue, 'title')}\n\n{text(issue, 'body')}".strip()
-            created = {"project_brief": brief, "repository": text(where, "clone_url", "html_url")}
-            return _response(whoosh.change(Event("project", name, created)))
+            prefix = get_first_text_field(where, "full_name", "name").replace("/", ".").lower()
+            name = f"{prefix}-{get_first_text_field(issue, 'number')}"
+            brief = f"{get_first_text_field(issue, 'title')}\n\n{get_first_text_field(issue, 'body')}".strip()
+            created = {"project_brief": brief, "repository": get_first_text_field(where, "clone_url", "html_url")}
+            return _build_json_response(whoosh.apply_with_next_fault(WhooshWriteRequest("project", name, created)))
         if "bzzz-task" in labels:
-            return _response(whoosh.change(Event("ingest", "", said)))
-        return _response(Answer(200, {"success": True, "ignored": True}))
+            return _build_json_response(whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "", body)))
+        return _build_json_response(WhooshJsonResponse(200, {"success": True, "ignored": True}))
 
     return post
 
 
-def _activity(whoosh: Whoosh) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
+def _build_activity_handler(whoosh: SimulatedWhoosh) -> Callable[[web.Request], Awaitable[web.StreamResponse]]:
     async def get(request: web.Request) -> web.StreamResponse:
         """A WebSocket with a message for each change, until the reader closes it."""
         stream = web.WebSocketResponse(heartbeat=15.0)
         await stream.prepare(request)
-        events: asyncio.Queue[Event] = asyncio.Queue()
+        events: asyncio.Queue[WhooshWriteRequest] = asyncio.Queue()
         whoosh.watchers.add(events)
 
         async def send() -> None:
@@ -246,14 +258,16 @@ def _activity(whoosh: Whoosh) -> Callable[[web.Request], Awaitable[web.StreamRes
     return get
 
 
-async def _offer_roles(records: Records, clock: Clock) -> None:
+async def _offer_roles(records: WhooshDatabase, clock: Clock) -> None:
     """Offer every council with open core roles to all agents that gave an address, until cancelled."""
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=OFFER_SECONDS)) as session:
+    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=ROLE_OFFER_INTERVAL_SECONDS)) as session:
         while True:
-            await clock.sleep(OFFER_SECONDS)
-            agents = records.rows("SELECT said FROM agents")
-            urls = {text(msgspec.json.decode(agent["said"]), "endpoint", "url") for agent in agents} - {""}
-            for row in records.rows("SELECT id FROM projects") if urls else ():
+            await clock.sleep(ROLE_OFFER_INTERVAL_SECONDS)
+            agents = records.query_rows("SELECT said FROM agents")
+            urls = {get_first_text_field(msgspec.json.decode(agent["said"]), "endpoint", "url") for agent in agents} - {
+                ""
+            }
+            for row in records.query_rows("SELECT id FROM projects") if urls else ():
                 council = records.read_council(row["id"]).document
                 free = [role["role_name"] for role in council["core_roles"] if not role["agent_id"]]
                 for url in sorted(urls) if free else ():
@@ -271,9 +285,14 @@ async def _offer_roles(records: Records, clock: Clock) -> None:
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", type=click.IntRange(0, 65_535), default=8800, show_default=True, help="0 picks a free port.")
 @click.option("--database", default=":memory:", show_default=True, metavar="FILE", help="Where its records are kept.")
-@click.option("--role", "roles", multiple=True, default=ROLES, show_default=True, help="Core roles of new councils.")
 @click.option(
-    "--plant", multiple=True, type=click.Choice(FAULTS), help="A fault for the next change. If repeated, one for each."
+    "--role", "roles", multiple=True, default=DEFAULT_CORE_ROLES, show_default=True, help="Core roles of new councils."
+)
+@click.option(
+    "--plant",
+    multiple=True,
+    type=click.Choice(INJECTABLE_FAULTS),
+    help="A fault for the next change. If repeated, one for each.",
 )
 @click.option(
     "--late-seconds",
@@ -283,7 +302,7 @@ async def _offer_roles(records: Records, clock: Clock) -> None:
     help="The delay of the fault `late`, in seconds.",
 )
 def main(
-    host: str, port: int, database: str, roles: tuple[str, ...], plant: tuple[Fault, ...], late_seconds: float
+    host: str, port: int, database: str, roles: tuple[str, ...], plant: tuple[InjectedFault, ...], late_seconds: float
 ) -> None:
     """Run a simulated WHOOSH, to rehearse a rollout.
 
@@ -294,9 +313,9 @@ def main(
     """
     clock = SystemClock()
     listening = socket.create_server((host, port))
-    whoosh = Whoosh(Records(database, roles), Behaviour(plant, late_seconds), clock)
+    whoosh = SimulatedWhoosh(WhooshDatabase(database, roles), WhooshFaultSettings(plant, late_seconds), clock)
 
     async def made() -> web.Application:
-        return application(whoosh, clock)
+        return build_whoosh_app(whoosh, clock)
 
-    serve(made(), listening, f"WHOOSH at http://{host}:{listening.getsockname()[1]}")
+    serve_until_stopped(made(), listening, f"WHOOSH at http://{host}:{listening.getsockname()[1]}")

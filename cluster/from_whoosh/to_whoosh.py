@@ -1,12 +1,13 @@
-"""Passes calls of WHOOSH's routes on to the WHOOSH that this cluster is to replace (`whoosh.legacy_url`).
+"""Forwards calls of WHOOSH's routes to the WHOOSH that this cluster will replace (`whoosh.legacy_url`).
 
-`parts.py` says who answers. A call that WHOOSH answers passes through as it is: headers, streams, errors, and as much
-time as it takes. A change that SWOOSH answers is also sent to WHOOSH before the caller gets the answer. So both hold
-the same, and a part can go back at any moment. A WHOOSH that cannot be told changes no answer; `GET /rollout` counts
-such calls. What SWOOSH does not know, such as a project that began before the switch, WHOOSH still answers. About a
-council that SWOOSH holds, only SWOOSH decides: otherwise two agents could get one role.
+`parts.py` decides which system answers. A call that WHOOSH answers passes through unchanged, with its headers, streams
+and errors, and takes as long as it needs. A change that SWOOSH answers is also sent to WHOOSH before the caller gets
+the response. So both have the same data, and a part can be switched back at any moment. If WHOOSH does not accept the
+change, the response stays the same, and `GET /rollout` counts the call. WHOOSH still answers calls about things that
+SWOOSH does not know, such as a project that began before the switch. Only SWOOSH decides about a council that it
+stores, because otherwise two agents could get one role.
 
-Without `whoosh.legacy_url` nothing here does anything.
+Without `whoosh.legacy_url`, this module does nothing.
 """
 
 from __future__ import annotations
@@ -21,211 +22,234 @@ import structlog
 from aiohttp import web
 from msgspec.structs import replace
 
-from cluster.from_whoosh.calls import Calls
-from cluster.from_whoosh.legacy import Read
-from cluster.from_whoosh.names import LegacyNames, LegacyTasks
-from cluster.from_whoosh.parts import part_of, route_of
+from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.legacy import DocumentReader
+from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
+from cluster.from_whoosh.parts import find_part_for_path, get_routing_mode
 from cluster.http import responses
-from cluster.http.access import is_of_whoosh
-from cluster.http.legacy_proxy import Pairs, forwarded, pass_on
-from cluster.http.request import LIMITS, PASSED_ON, Handler, whole_body
-from cluster.http.whoosh.webhooks import LATE
-from cluster.network.outbound import CLOSING_SECONDS, Blocked, Http, is_busy
+from cluster.http.access import is_whoosh_path
+from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
+from cluster.http.request import IS_PROXIED_REQUEST_KEY, LIMITS_APP_KEY, Handler, read_limited_body
+from cluster.http.whoosh.webhooks import LATE_RESPONSE_KEY
+from cluster.network.outbound import GRACE_END_MARGIN_SECONDS, OutboundBlocked, OutboundHttpTransport, is_busy_reply
 from cluster.node.node import Node
-from cluster.runtime.clock import within
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.clock import run_with_timeout
+from cluster.runtime.together import run_until_first_ends
 from swoosh import limits
-from swoosh.client.retry import asked_for
-from swoosh.client.transport import Lost, NotSent, heard
+from swoosh.client.retry import parse_retry_after
+from swoosh.client.transport import RequestNotSent, ResponseLost, build_http_reply
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, not_admitted, unknown
+from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
 
-Offer = Callable[[str, str, bytes], None]
+MirrorCallback = Callable[[str, str, bytes], None]
 
-ANSWERED_BY = "X-Swoosh-Answered-By"
-"""With the value `swoosh`, a call is answered here whatever the flags say, and WHOOSH is not told: for an import."""
-TELL_SECONDS = 2.0
-OURS = ("/webhooks/github", "/webhooks/gitlab")
-"""Routes that WHOOSH never had."""
-_ON_BOTH_SIDES = "/api/v1/agents/"
-"""Either side asks agents to join councils, so both must know who is there."""
+ANSWERED_BY_HEADER = "X-Swoosh-Answered-By"
+"""If this header has the value `swoosh`, SWOOSH answers the call regardless of the flags, and does not forward it
+to WHOOSH. Imports use this.
+"""
+SYNC_TIMEOUT_SECONDS = 2.0
+SWOOSH_ONLY_PATHS = ("/webhooks/github", "/webhooks/gitlab")
+"""Lists the routes that WHOOSH never had."""
+_AGENT_PATH_PREFIX = "/api/v1/agents/"
+"""Changes below this path go to both systems, because either one asks agents to join councils and must know the
+agents.
+"""
 
 _log = structlog.get_logger(__name__)
 
 
-class ToWhoosh:
-    """One node's proxy to WHOOSH.
+class WhooshProxy:
+    """Forwards one node's calls to WHOOSH.
 
     Args:
-        http: sends the requests.
-        offer: takes a copy of each request (method, path, body) that is to be compared.
-        read: reads a path of WHOOSH, to learn what it calls its projects and tasks.
+        http: Sends the requests.
+        offer: Receives a copy of each request (method, path, body) that is to be compared.
+        read: Reads a path of WHOOSH, to look up the ids of its projects and tasks.
 
     Attributes:
-        calls: WHOOSH's callers on this node, since its start.
+        calls: Counts the calls of WHOOSH's routes on this node since its start.
     """
 
-    def __init__(self, node: Node, http: Http, offer: Offer, read: Read) -> None:
+    def __init__(self, node: Node, http: OutboundHttpTransport, offer: MirrorCallback, read: DocumentReader) -> None:
         self._node, self._http, self._offer = node, http, offer
         self._url = node.config.whoosh.legacy_url
-        self.calls = Calls(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
-        self._names = LegacyNames(lambda name: node.machine.project(name) is not None, read, node.clock)
-        self._tasks = LegacyTasks(node, read)
+        self.calls = CallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
+        self._names = ProjectIdTranslator(lambda name: node.machine.project(name) is not None, read, node.clock)
+        self._tasks = TaskIdTranslator(node, read)
 
     def add_middleware(self, app: web.Application) -> None:
         """Route each request before any other middleware sees it, except the one for the connection's limits."""
-        app.middlewares.insert(1, self._route)
+        app.middlewares.insert(1, self._route_request)
 
     @web.middleware
-    async def _route(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Have WHOOSH or SWOOSH answer, as the flags say, and count the result."""
+    async def _route_request(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        """Let WHOOSH or SWOOSH answer the request, as the flags say, and count the result."""
         node = self._node
-        if not is_of_whoosh(request.path) or request.path in OURS or request.headers.get(ANSWERED_BY) == "swoosh":
+        if (
+            not is_whoosh_path(request.path)
+            or request.path in SWOOSH_ONLY_PATHS
+            or request.headers.get(ANSWERED_BY_HEADER) == "swoosh"
+        ):
             return await handler(request)
         if node.machine.position.index == 0:
-            return responses.cold(["this node does not know yet who answers WHOOSH's callers"])
+            return responses.build_catching_up_response(["this node does not know yet who answers WHOOSH's callers"])
         began = node.clock.monotonic()
         try:
-            answer = await self._answer(request, handler)
-        except (Malformed, Blocked, NotSent, Lost) as error:
-            request[PASSED_ON] = False
-            answer = _failure(error)
+            answer = await self._dispatch_request(request, handler)
+        except (Malformed, OutboundBlocked, RequestNotSent, ResponseLost) as error:
+            request[IS_PROXIED_REQUEST_KEY] = False
+            answer = _build_failure_response(error)
         failed = answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
-        self.calls = self.calls.and_one(1000 * (node.clock.monotonic() - began), failed=failed)
+        self.calls = self.calls.with_call_added(1000 * (node.clock.monotonic() - began), failed=failed)
         return answer
 
-    async def _answer(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        node, changes = self._node, request.method not in responses.READS
-        by = route_of(node.machine, part_of(request.path), node.signer.now_ms)
+    async def _dispatch_request(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        node, changes = self._node, request.method not in responses.READ_METHODS
+        by = get_routing_mode(node.machine, find_part_for_path(request.path), node.signer.now_ms)
         body = b""
         if request.can_read_body:
-            body = await whole_body(request, limits.BATCH_BODY_BYTES_MAX, node.clock, request.app[LIMITS].body)
+            body = await read_limited_body(
+                request, limits.BATCH_BODY_BYTES_MAX, node.clock, request.app[LIMITS_APP_KEY].body
+            )
         if by == "swoosh":
             response = await handler(request)
-            if LATE in request:
-                _ = node.spawn(self._tell_late(request, body))
+            if LATE_RESPONSE_KEY in request:
+                _ = node.spawn(self._sync_after_late_outcome(request, body))
                 return response
-            if not _is_unknown_here(response):
+            if not _is_unknown_to_swoosh(response):
                 if changes:
-                    await self._tell_of(response, request, body)
+                    await self._sync_if_accepted(response, request, body)
                 return response
-        elif changes and request.path.startswith(_ON_BOTH_SIDES):
+        elif changes and request.path.startswith(_AGENT_PATH_PREFIX):
             with suppress(TimeoutError):  # WHOOSH answers, so its callers do not wait for this cluster
-                await within(node.clock, TELL_SECONDS, handler(request))
-        request[PASSED_ON] = True
+                await run_with_timeout(node.clock, SYNC_TIMEOUT_SECONDS, handler(request))
+        request[IS_PROXIED_REQUEST_KEY] = True
         if request.headers.get("Upgrade", "").lower() == "websocket":
-            return await self._connect(request)
-        path, body = await self._translated(request, body)
-        answer = await self._open(request, path, body, compared=by != "legacy" and changes)
+            return await self._proxy_websocket(request)
+        path, body = await self._translate_ids(request, body)
+        answer = await self._send_to_whoosh(request, path, body, compared=by != "legacy" and changes)
         if by == "swoosh" and answer.status != HTTPStatus.NOT_FOUND:
             self.calls = replace(self.calls, left_to_whoosh=self.calls.left_to_whoosh + 1)
-        ending = asyncio.ensure_future(self._license_ends())
+        ending = asyncio.ensure_future(self._wait_until_outbound_blocked())
         ending.add_done_callback(lambda _: answer.close())
         try:
-            return await pass_on(request, answer)
+            return await relay_response(request, answer)
         finally:
             ending.cancel()
 
-    async def _translated(self, request: web.Request, body: bytes) -> tuple[str, bytes]:
-        """A request's path and body with WHOOSH's ids."""
-        path, body = await self._names.translated(request.rel_url.raw_path_qs, body)
-        return await self._tasks.translated(request.rel_url.raw_path_qs) or path, body
+    async def _translate_ids(self, request: web.Request, body: bytes) -> tuple[str, bytes]:
+        """Return the request's path and body with WHOOSH's ids."""
+        path, body = await self._names.translate_request_ids(request.rel_url.raw_path_qs, body)
+        return await self._tasks.translate_task_path(request.rel_url.raw_path_qs) or path, body
 
-    async def _open(self, request: web.Request, path: str, body: bytes, *, compared: bool) -> aiohttp.ClientResponse:
-        """WHOOSH's answer to a request; its body is not read yet.
+    async def _send_to_whoosh(
+        self, request: web.Request, path: str, body: bytes, *, compared: bool
+    ) -> aiohttp.ClientResponse:
+        """Send a request to WHOOSH, and return the response without reading its body.
 
         Raises:
-            Blocked, NotSent, Lost: there is none.
+            OutboundBlocked, RequestNotSent, ResponseLost: There is no response.
         """
-        url, headers = self._destination(request, path)
+        url, headers = self._build_url_and_headers(request, path)
         patience = self._node.outbound_rules.seconds_left()
-        answer = await self._http.open(request.method, url, headers, body, patience)
+        answer = await self._http.open_proxied_response(request.method, url, headers, body, patience)
         if compared and answer.status < HTTPStatus.INTERNAL_SERVER_ERROR:
             self._offer(request.method, path, body)
         return answer
 
-    async def _tell_late(self, request: web.Request, body: bytes) -> None:
-        """Tell WHOOSH of an event once it is decided here."""
-        response = await request[LATE]
-        if _is_unknown_here(response):
-            await self._tell(request, body)
+    async def _sync_after_late_outcome(self, request: web.Request, body: bytes) -> None:
+        """Wait until SWOOSH has decided an event, and then send the event to WHOOSH."""
+        response = await request[LATE_RESPONSE_KEY]
+        if _is_unknown_to_swoosh(response):
+            await self._sync_change_to_whoosh(request, body)
         else:
-            await self._tell_of(response, request, body)
+            await self._sync_if_accepted(response, request, body)
 
-    async def _tell_of(self, response: web.StreamResponse, request: web.Request, body: bytes) -> None:
-        """Tell WHOOSH of a change, unless SWOOSH refused it. If nobody knows whether it did, WHOOSH is not told."""
+    async def _sync_if_accepted(self, response: web.StreamResponse, request: web.Request, body: bytes) -> None:
+        """Send a change to WHOOSH unless SWOOSH refused it. Do not send it if the outcome is unknown."""
         if response.status < HTTPStatus.BAD_REQUEST:
-            await self._tell(request, body)
-        elif response.get(responses.CODE) == Code.OUTCOME_UNKNOWN:
+            await self._sync_change_to_whoosh(request, body)
+        elif response.get(responses.REFUSAL_CODE_KEY) == Code.OUTCOME_UNKNOWN:
             self.calls = replace(self.calls, untold=self.calls.untold + 1)
 
-    async def _tell(self, request: web.Request, body: bytes) -> None:
-        """Let WHOOSH make the same change. It is not asked for longer than `TELL_SECONDS`.
+    async def _sync_change_to_whoosh(self, request: web.Request, body: bytes) -> None:
+        """Ask WHOOSH to make the same change, and wait at most `SYNC_TIMEOUT_SECONDS`.
 
-        The change was made here, so it is compared in any case: if WHOOSH does not make it, that is a difference.
+        SWOOSH has made the change, so it is compared in any case. If WHOOSH does not make it, that is a difference.
         """
-        path, body = await self._translated(request, body)
+        path, body = await self._translate_ids(request, body)
         self._offer(request.method, path, body)
         try:
-            answer = await within(self._node.clock, TELL_SECONDS, self._repeat_while_busy(request, path, body))
+            answer = await run_with_timeout(
+                self._node.clock, SYNC_TIMEOUT_SECONDS, self._send_with_retries(request, path, body)
+            )
             answer.close()
             reason = "" if answer.ok else f"it answers {answer.status}"
-        except (Blocked, NotSent, Lost, TimeoutError) as error:
+        except (OutboundBlocked, RequestNotSent, ResponseLost, TimeoutError) as error:
             reason = str(error) or "it does not answer"
         if reason:
             self.calls = replace(self.calls, untold=self.calls.untold + 1)
             _log.warning("WHOOSH did not take a change", method=request.method, path=request.path, reason=reason)
 
-    async def _repeat_while_busy(self, request: web.Request, path: str, body: bytes) -> aiohttp.ClientResponse:
-        """WHOOSH's answer to a change. If it asks for a pause that is short enough, it is asked again after that."""
+    async def _send_with_retries(self, request: web.Request, path: str, body: bytes) -> aiohttp.ClientResponse:
+        """Send a change to WHOOSH and return the response.
+
+        If WHOOSH asks for a pause that is short enough, retry after it.
+        """
         clock = self._node.clock
-        until = clock.monotonic() + TELL_SECONDS
+        until = clock.monotonic() + SYNC_TIMEOUT_SECONDS
         while True:
-            answer = await self._open(request, path, body, compared=False)
-            reply = heard(answer, b"")
-            pause = asked_for(reply)
-            if not is_busy(reply) or not pause or clock.monotonic() + pause >= until:
+            answer = await self._send_to_whoosh(request, path, body, compared=False)
+            reply = build_http_reply(answer, b"")
+            pause = parse_retry_after(reply)
+            if not is_busy_reply(reply) or not pause or clock.monotonic() + pause >= until:
                 return answer
             answer.close()
             await clock.sleep(pause)
 
-    async def _connect(self, request: web.Request) -> web.WebSocketResponse:
+    async def _proxy_websocket(self, request: web.Request) -> web.WebSocketResponse:
         """Connect a caller's WebSocket with WHOOSH's, as long as the license allows it."""
         here = web.WebSocketResponse()
         if not here.can_prepare(request):
             raise Malformed("Upgrade: this is no complete request for a WebSocket")
-        path, _ = await self._translated(request, b"")
-        url, headers = self._destination(request, path)
-        there = await self._http.watch(url, [pair for pair in headers if not pair[0].lower().startswith("sec-")])
+        path, _ = await self._translate_ids(request, b"")
+        url, headers = self._build_url_and_headers(request, path)
+        there = await self._http.open_websocket(
+            url, [pair for pair in headers if not pair[0].lower().startswith("sec-")]
+        )
         try:
             await here.prepare(request)
             with suppress(ConnectionError):
-                await until_one_ends(_pump(there, here), _pump(here, there), self._license_ends())
+                await run_until_first_ends(
+                    _relay_websocket_messages(there, here),
+                    _relay_websocket_messages(here, there),
+                    self._wait_until_outbound_blocked(),
+                )
         finally:
             with suppress(TimeoutError):
-                await within(self._node.clock, CLOSING_SECONDS, there.close())
+                await run_with_timeout(self._node.clock, GRACE_END_MARGIN_SECONDS, there.close())
             await here.close()
         return here
 
-    async def _license_ends(self) -> None:
+    async def _wait_until_outbound_blocked(self) -> None:
         """Wait until the license no longer allows outbound traffic."""
-        with suppress(Blocked):
+        with suppress(OutboundBlocked):
             while True:
-                self._node.outbound_rules.let_through("legacy", self._url)
-                await self._node.clock.sleep(CLOSING_SECONDS / 2)
+                self._node.outbound_rules.check_proxied_request("legacy", self._url)
+                await self._node.clock.sleep(GRACE_END_MARGIN_SECONDS / 2)
 
-    def _destination(self, request: web.Request, path: str) -> tuple[str, Pairs]:
-        """Where a request goes, and with which headers. Raises Blocked."""
-        self._node.outbound_rules.let_through("legacy", self._url)
-        return self._url + path, forwarded(request.headers.items(), request.remote or "")
-
-
-def _is_unknown_here(response: web.StreamResponse) -> bool:
-    """Whether a call is about something that SWOOSH does not hold, but maybe WHOOSH."""
-    return response.status == HTTPStatus.NOT_FOUND and responses.IS_OURS not in response
+    def _build_url_and_headers(self, request: web.Request, path: str) -> tuple[str, HeaderPairs]:
+        """Return the URL and the headers for forwarding a request. Raise Blocked if outbound traffic is not allowed."""
+        self._node.outbound_rules.check_proxied_request("legacy", self._url)
+        return self._url + path, build_forwarded_headers(request.headers.items(), request.remote or "")
 
 
-async def _pump(
+def _is_unknown_to_swoosh(response: web.StreamResponse) -> bool:
+    """Return whether the response is a 404 about something that SWOOSH does not have, but WHOOSH might."""
+    return response.status == HTTPStatus.NOT_FOUND and responses.IS_AUTHORITATIVE_404_KEY not in response
+
+
+async def _relay_websocket_messages(
     source: aiohttp.ClientWebSocketResponse | web.WebSocketResponse,
     target: aiohttp.ClientWebSocketResponse | web.WebSocketResponse,
 ) -> None:
@@ -236,12 +260,14 @@ async def _pump(
             await target.send_bytes(message.data)
 
 
-def _failure(error: Exception) -> web.Response:
-    """The answer if there is none from WHOOSH."""
+def _build_failure_response(error: Exception) -> web.Response:
+    """Build the error response for a call that got no response from WHOOSH."""
     match error:
         case Malformed():
-            return responses.refuse(error.code, error.reason)
-        case Lost():
-            return responses.respond(unknown(f"WHOOSH did not answer: {error}"))
+            return responses.build_refusal_response(error.code, error.reason)
+        case ResponseLost():
+            return responses.build_outcome_response(build_unknown_outcome(f"WHOOSH did not answer: {error}"))
         case _:
-            return responses.respond(not_admitted(Code.OVERLOADED, f"WHOOSH cannot be reached: {error}"))
+            return responses.build_outcome_response(
+                build_not_admitted(Code.OVERLOADED, f"WHOOSH cannot be reached: {error}")
+            )

@@ -32,79 +32,85 @@ from cluster.http import (
     whoosh,
     windows,
 )
-from cluster.http.board_metrics import board_gauges
+from cluster.http.board_metrics import collect_board_gauges
 from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
-from cluster.http.listener import guarded_connection
-from cluster.http.rate import RATE_LIMITS, Buckets, RateLimits, RefusalDelay
+from cluster.http.listener import get_guarded_connection
+from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelay, TokenBuckets
 from cluster.http.read_throttle import ReadThrottle
 from cluster.http.request import (
-    LIMITS,
-    METRICS,
-    NODE,
+    LIMITS_APP_KEY,
+    METRICS_APP_KEY,
+    NODE_APP_KEY,
     READ_THROTTLE,
-    TRACES,
+    TRACES_APP_KEY,
     Handler,
-    Limits,
+    ListenerLimits,
 )
-from cluster.http.short_waits import SHORT_WAITS, ShortWaits
+from cluster.http.short_waits import SHORT_WAIT_LIMITER, ShortWaitLimiter
 from cluster.node.node import Node
 from cluster.telemetry import logs
-from cluster.telemetry.metrics import CONTENT_TYPE, Metrics
+from cluster.telemetry.metrics import METRICS_CONTENT_TYPE, Metrics
 from swoosh.machine import Applied
 
 if TYPE_CHECKING:
-    from cluster.telemetry.traces import Traces
+    from cluster.telemetry.traces import TransitionTracer
 
 
 routes = web.RouteTableDef()
-MODULES = (
+ROUTE_MODULES = (
     *(admin, board, earlier, health, hmmm, members, next_steps, outboxes),
     *(page, records, state, tasks, transition, views, watch, windows),
 )
-"""Each names its routes above their handlers."""
+"""Each of these modules declares its routes in decorators on its handlers."""
 
 
-def public_app(
+def build_public_app(
     node: Node,
     metrics: Metrics,
-    limits: Limits | None = None,
+    limits: ListenerLimits | None = None,
     member_reports: members.MemberReports | None = None,
-    traces: Traces | None = None,
+    traces: TransitionTracer | None = None,
 ) -> web.Application:
     """Build the public application. Every node serves all of it."""
-    limits = limits or Limits()
-    app = web.Application(middlewares=[_limit_time, middleware.check_and_handle, shared_answers.share])
-    app[NODE], app[LIMITS], app[METRICS], app[TRACES] = node, limits, metrics, traces
+    limits = limits or ListenerLimits()
+    app = web.Application(
+        middlewares=[_stop_header_timeout, middleware.check_and_handle, shared_answers.serve_from_cache]
+    )
+    app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
-    app[READ_THROTTLE], app[members.MEMBER_REPORTS], app[middleware.UNCHECKED] = (
+    app[READ_THROTTLE], app[members.MEMBER_REPORTS], app[middleware.UNCHECKED_PATH_PREFIXES] = (
         ReadThrottle(),
         member_reports or members.MemberReports(node),
         (),
     )
     app[RATE_LIMITS] = RateLimits(
-        address=Buckets(config.file.http.rate_per_ip, clock),
-        signer=Buckets(config.file.http.rate_per_signer, clock),
-        project=Buckets(config.file.http.rate_per_project, clock),
-        caller=Buckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
+        address=TokenBuckets(config.file.http.rate_per_ip, clock),
+        signer=TokenBuckets(config.file.http.rate_per_signer, clock),
+        project=TokenBuckets(config.file.http.rate_per_project, clock),
+        caller=TokenBuckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
         refusal_delay=RefusalDelay(clock),
     )
-    app[members.MEMBERS_EVENT] = members.Cached(node, partial(members.event, app))
-    app[state.ENCODED] = {}
-    app[shared_answers.ANSWERS] = shared_answers.Answers()
-    watchers = app[watch.WATCHERS] = watch.Watchers(limits.watchers)
-    node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
+    app[members.MEMBERS_EVENT] = members.CachedValue(node, partial(members.encode_members_event, app))
+    app[state.ENCODED_STATE_CACHE] = {}
+    app[shared_answers.RESPONSE_CACHE] = shared_answers.ResponseCache()
+    watchers = app[watch.WATCHER_REGISTRY] = watch.WatcherRegistry(limits.watchers)
+    node.on_applied += [
+        watchers.on_applied,
+        *(each.on_applied for each in (metrics, traces) if each),
+        logs.log_transitions,
+    ]
     node.on_applied.append(partial(_drop_answers_after_erasure, app))
-    board.follow(app, node)
-    whoosh.follow(app, node)
-    app[SHORT_WAITS] = ShortWaits(limits.answer)
-    key_readers.follow(app, node)
+    board.set_up_board_caches(app, node)
+    whoosh.set_up_indexes_and_locks(app, node)
+    app[SHORT_WAIT_LIMITER] = ShortWaitLimiter(limits.answer)
+    key_readers.set_up_key_readers(app, node)
     node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))
-    metrics.observe(lambda: health.gauges(node, watchers=watchers.count))
-    app.on_shutdown.append(watchers.stop)
+    metrics.set_gauge_source(lambda: health.collect_node_gauges(node, watchers=watchers.open_count))
+    app.on_shutdown.append(watchers.end_all_streams)
     app.on_response_prepare.append(middleware.on_response_prepare)
-    for module in MODULES:
+    for module in ROUTE_MODULES:
         app.router.add_routes(module.routes)
-    app.router.add_routes([*routes, *whoosh.routes()])
+    app.router.add_routes([*routes, *whoosh.build_whoosh_routes()])
     own_middlewares = len(app.middlewares)
     for plugin in node.plugins:
         plugin.add_to_app(app)
@@ -114,30 +120,35 @@ def public_app(
 
 def _drop_answers_after_erasure(app: web.Application, applied: Applied) -> None:
     if any(removal.is_erasure for removal in applied.removals):
-        app[state.ENCODED].clear()
-        app[shared_answers.ANSWERS].clear()
+        app[state.ENCODED_STATE_CACHE].clear()
+        app[shared_answers.RESPONSE_CACHE].clear()
 
 
 @routes.get("/metrics")
 async def get_metrics(request: web.Request) -> web.Response:
-    """The metrics, as Prometheus text. Those of boards name projects, so they need a token where other reads do."""
-    may_see_projects = not request.app[NODE].config.read_tokens or middleware.has_token(request)
-    boards = await board_gauges(request.app) if may_see_projects else {}
-    return web.Response(body=request.app[METRICS].exposition(boards), headers={"Content-Type": CONTENT_TYPE})
+    """Respond with the metrics as Prometheus text.
+
+    The metrics of boards name projects, so they need a token wherever other reads do.
+    """
+    may_see_projects = not request.app[NODE_APP_KEY].config.read_tokens or middleware.has_valid_token(request)
+    boards = await collect_board_gauges(request.app) if may_see_projects else {}
+    return web.Response(
+        body=request.app[METRICS_APP_KEY].render_prometheus_text(boards), headers={"Content-Type": METRICS_CONTENT_TYPE}
+    )
 
 
 @routes.get("/openapi.json")
 async def get_openapi(request: web.Request) -> web.Response:
-    """The OpenAPI description of the routes."""
-    return responses.record(parameters.OPENAPI.read_bytes())
+    """Respond with the OpenAPI description of the routes."""
+    return responses.build_encoded_json_response(parameters.OPENAPI_FILE.read_bytes())
 
 
 @web.middleware
-async def _limit_time(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def _stop_header_timeout(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Tell the connection that a request's headers are complete, which stops their timeout. If the timeout has already
     closed the connection, the request is not handled.
     """
-    connection = guarded_connection(request)
-    if request.transport is None or (connection is not None and not connection.head_complete()):
+    connection = get_guarded_connection(request)
+    if request.transport is None or (connection is not None and not connection.on_headers_complete()):
         return web.Response(status=HTTPStatus.REQUEST_TIMEOUT)
     return await handler(request)

@@ -1,6 +1,7 @@
-"""Reads of a board that cost less than all of it: `GET /board` for its changes, `GET /board/excerpt` for a few tasks.
+"""Serves partial reads of a board. `GET /board` returns its changes, and `GET /board/excerpt` returns a few tasks.
 
-Tasks, rules and queue have the same form as in `GET /state`, and a long answer is written in slices as it is there.
+Tasks, rules and the queue have the same form as in `GET /state`, and a long response is written in slices as it is
+there.
 """
 
 from __future__ import annotations
@@ -11,16 +12,16 @@ from itertools import islice
 import msgspec
 from aiohttp import web
 
-from cluster.agents.policy.views.slices import in_slices
+from cluster.agents.policy.views.slices import run_in_slices
 from cluster.http import responses
-from cluster.http.request import NODE, number, project_read, provenance
-from cluster.http.state import sliced
+from cluster.http.request import NODE_APP_KEY, build_read_provenance, parse_int_parameter, read_requested_project
+from cluster.http.state import build_sliced_body
 from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, board_version
 from cluster.node.node import Node
 from swoosh import state
 from swoosh.board_council import BoardCouncil
-from swoosh.client.task_index import LISTED_STATES, Group, first_in_state, index_of
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.task_index import STATE_DISPLAY_ORDER, TaskGroup, get_task_index, list_first_tasks_in_state
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.council_description import describe_council
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
@@ -28,16 +29,18 @@ from swoosh.machine import Applied
 routes = web.RouteTableDef()
 
 EACH_MAX = NAMED_MAX = 1_000
-VERSIONS = web.AppKey("board_versions", BoardVersions)
-INDEXED = web.AppKey("indexed_boards", IndexedBoards)
-WITH_BOARDS = web.AppKey("projects_with_boards", ProjectsWithBoards)
+BOARD_VERSIONS = web.AppKey("board_versions", BoardVersions)
+INDEXED_BOARDS = web.AppKey("indexed_boards", IndexedBoards)
+PROJECTS_WITH_BOARDS = web.AppKey("projects_with_boards", ProjectsWithBoards)
 
 
-def follow(app: web.Application, node: Node) -> None:
-    """Let the application keep the versions and indexes of the boards that are read."""
-    versions = app[VERSIONS] = BoardVersions()
-    with_boards = app[WITH_BOARDS] = ProjectsWithBoards()
-    indexed = app[INDEXED] = IndexedBoards()
+def set_up_board_caches(app: web.Application, node: Node) -> None:
+    """Give the application caches for the versions and indexes of the boards that are read, and update them as
+    entries are applied.
+    """
+    versions = app[BOARD_VERSIONS] = BoardVersions()
+    with_boards = app[PROJECTS_WITH_BOARDS] = ProjectsWithBoards()
+    indexed = app[INDEXED_BOARDS] = IndexedBoards()
 
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
@@ -55,32 +58,36 @@ def follow(app: web.Application, node: Node) -> None:
 
 @routes.get("/board")
 async def get_board(request: web.Request) -> web.Response:
-    """What has changed on a board since the version `since`; the whole board if this node does not know it."""
-    project = await project_with_tasks(request)
-    since, council = request.query.get("since", ""), council_of(request.app[NODE], project)
-    pieces = changes(request.app[VERSIONS], project, council, since, provenance(request))
-    return responses.record(sliced(request.app[NODE].clock, pieces))
+    """Respond with a board's changes since the version `since`, or with the whole board if this node does not know
+    that version.
+    """
+    project = await read_board_project(request)
+    since, council = request.query.get("since", ""), council_of(request.app[NODE_APP_KEY], project)
+    pieces = encode_board_changes(request.app[BOARD_VERSIONS], project, council, since, build_read_provenance(request))
+    return responses.build_encoded_json_response(build_sliced_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
 @routes.get("/board/excerpt")
 async def get_excerpt(request: web.Request) -> web.Response:
-    """The tasks listed in `tasks`, the first `each` of every state, and those on which their waits depend."""
-    each, names = number(request, "each", 0, EACH_MAX), request.query.get("tasks", "").split(",")
+    """Respond with the tasks listed in `tasks`, the first `each` tasks of every state, and the tasks that these may
+    be waiting for.
+    """
+    each, names = parse_int_parameter(request, "each", 0, EACH_MAX), request.query.get("tasks", "").split(",")
     if len(names) > NAMED_MAX:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
-    project = await project_with_tasks(request)
-    as_of = provenance(request)
-    pieces = excerpt(await snapshot_of(request.app, project), project, names, each, as_of)
-    return responses.record(sliced(request.app[NODE].clock, pieces))
+    project = await read_board_project(request)
+    as_of = build_read_provenance(request)
+    pieces = encode_board_excerpt(await load_board_snapshot(request.app, project), project, names, each, as_of)
+    return responses.build_encoded_json_response(build_sliced_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
-async def project_with_tasks(request: web.Request) -> state.Project:
-    """As ``project_read``, but it refuses ``@cluster``."""
-    return with_tasks(await project_read(request))
+async def read_board_project(request: web.Request) -> state.Project:
+    """Read the requested project as ``read_requested_project`` does, but refuse ``@cluster``."""
+    return require_board_project(await read_requested_project(request))
 
 
-def with_tasks(project: state.Project) -> state.Project:
-    """The project. Raises Malformed for ``@cluster``."""
+def require_board_project(project: state.Project) -> state.Project:
+    """Return the project. Raise Malformed for ``@cluster``, which has no tasks."""
     if not isinstance(project.regions, state.ProjectRegions):
         raise Malformed(f"{project.id} has no tasks")
     return project
@@ -92,33 +99,41 @@ def council_of(node: Node, project: state.Project, at_ms: int | None = None) -> 
     return describe_council(state.as_project(project.regions), node.machine.registry, now_ms)
 
 
-async def snapshot_of(app: web.Application, project: state.Project, *, at_ms: int | None = None) -> Snapshot:
+async def load_board_snapshot(
+    app: web.Application, project: state.Project, *, at_ms: int | None = None
+) -> FullBoardSnapshot:
     """The project's board with its index; see ``IndexedBoards``. An earlier state has its time, and is not cached."""
-    building = app[INDEXED].build_snapshot(project, council_of(app[NODE], project, at_ms), keep=at_ms is None)
-    return await in_slices(building, app[NODE].clock.sleep)
+    building = app[INDEXED_BOARDS].build_snapshot(
+        project, council_of(app[NODE_APP_KEY], project, at_ms), keep=at_ms is None
+    )
+    return await run_in_slices(building, app[NODE_APP_KEY].clock.sleep)
 
 
-async def projects_with_boards(app: web.Application) -> ProjectsWithBoards:
-    """The projects that have a board, after some more were examined. A cold node examines none."""
-    if app[NODE].health.caught_up:
-        await in_slices(app[WITH_BOARDS].scan_next_projects(app[NODE].machine), app[NODE].clock.sleep)
-    return app[WITH_BOARDS]
+async def scan_projects_with_boards(app: web.Application) -> ProjectsWithBoards:
+    """Scan some more projects, and return those known to have a board. A node that has not caught up scans none."""
+    if app[NODE_APP_KEY].health.caught_up:
+        await run_in_slices(
+            app[PROJECTS_WITH_BOARDS].scan_next_projects(app[NODE_APP_KEY].machine), app[NODE_APP_KEY].clock.sleep
+        )
+    return app[PROJECTS_WITH_BOARDS]
 
 
-def counts_of(board: Seen) -> dict[str, int]:
-    """How many tasks are in each state."""
-    return {each: board.count_in(each) for each in LISTED_STATES}
+def count_tasks_by_state(board: BoardSnapshot) -> dict[str, int]:
+    """Count the board's tasks in each state."""
+    return {each: board.count_in_states(each) for each in STATE_DISPLAY_ORDER}
 
 
-def first_of_each_state(board: Seen, each: int) -> list[str]:
-    """At most ``each`` tasks of every state, beginning with the states that need attention."""
-    return [name for listed in LISTED_STATES for name in first_in_state(board.tasks, listed, each)]
+def list_first_tasks_per_state(board: BoardSnapshot, each: int) -> list[str]:
+    """Return at most ``each`` tasks of every state, beginning with the states that need attention."""
+    return [name for listed in STATE_DISPLAY_ORDER for name in list_first_tasks_in_state(board.tasks, listed, each)]
 
 
-def changes(
+def encode_board_changes(
     versions: BoardVersions, project: state.Project, council: BoardCouncil | None, since: str, as_of: dict[str, object]
 ) -> Iterator[bytes]:
-    """The answer to `GET /board`, in pieces. ``as_of`` says who answers."""
+    """Encode the body of `GET /board` in chunks. ``build_node_provenance`` identifies the responding node and its
+    log index.
+    """
     board, known = state.as_project(project.regions).tasks, versions.find(project, since)
     head = {**as_of, "whole": known is None}
     if known is None or known.queue != board.queue:
@@ -126,25 +141,38 @@ def changes(
     if known is None or known.usage != board.usage:
         head["usage"] = board.usage or state.ProjectUsage()
     tasks = board.entries.entries() if known is None else board.entries.changes_since(known.entries)
-    return _pieces(project, council, head, tasks)
+    return _encode_board_chunks(project, council, head, tasks)
 
 
-def excerpt(
-    snapshot: Snapshot, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
+def encode_board_excerpt(
+    snapshot: FullBoardSnapshot, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
 ) -> Iterator[bytes]:
-    """The answer to `GET /board/excerpt`, in pieces. The snapshot is that of the project as it is given."""
+    """Encode the body of `GET /board/excerpt` in chunks. The snapshot must be that of the given version of the
+    project.
+    """
     board, tasks = snapshot.board, snapshot.board.tasks
-    shown = list(dict.fromkeys([*(name for name in names if name in tasks), *first_of_each_state(board, each)]))
-    numbers = {"counts": counts_of(board), "finished": board.totals.finished, "removed": board.totals.removed}
+    shown = list(dict.fromkeys([*(name for name in names if name in tasks), *list_first_tasks_per_state(board, each)]))
+    numbers = {
+        "counts": count_tasks_by_state(board),
+        "finished": board.totals.finished,
+        "removed": board.totals.removed,
+    }
     head = {**as_of, **numbers, "shown": shown, "queue": snapshot.queue, "usage": snapshot.usage}
-    return _pieces(project, board.council, head, _with_related(tasks, shown, index_of(tasks).names(Group.CONFLICTED)))
+    return _encode_board_chunks(
+        project,
+        board.council,
+        head,
+        _list_with_related_tasks(tasks, shown, get_task_index(tasks).get_task_names(TaskGroup.CONFLICTED)),
+    )
 
 
-def _with_related(
+def _list_with_related_tasks(
     tasks: Mapping[str, state.BoardTask], shown: Sequence[str], conflicted: Sequence[str]
 ) -> Iterator[tuple[str, state.BoardTask]]:
-    """The shown tasks and those that they name, each once. If one has had a conflict, it may wait for any other such
-    task, so these count as shown."""
+    """Yield the shown tasks and the tasks that they refer to, each once.
+
+    A task that has had a conflict may wait for any other such task, so if one is shown, all are included.
+    """
     sent: set[str] = set()
     for name in shown if set(conflicted).isdisjoint(shown) else (*shown, *conflicted):
         task = tasks[name]
@@ -154,7 +182,7 @@ def _with_related(
                 yield each, tasks[each]
 
 
-def _pieces(
+def _encode_board_chunks(
     project: state.Project,
     council: BoardCouncil | None,
     head: dict[str, object],
@@ -169,7 +197,7 @@ def _pieces(
     }
     yield msgspec.json.encode({**about, **head, **always})[:-1] + b',"tasks":{'
     separator = b""
-    while piece := dict(islice(remaining, state.PIECE_ENTRIES)):
+    while piece := dict(islice(remaining, state.ENTRIES_PER_CHUNK)):
         yield separator + msgspec.json.encode(piece)[1:-1]
         separator = b","
     yield b"}}"

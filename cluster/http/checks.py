@@ -1,12 +1,13 @@
-"""Checks of a parsed proposal before it enters the queue: admission, rate limits per signer and project, and secrets.
+"""Checks a parsed proposal before it enters the queue: admission, rate limits per signer and project, and secrets.
 
-Admission uses the identities that this node has applied. They may lag behind what another node has already
-acknowledged, but 401 and 403 are final answers. So if the registry causes a refusal, the node first applies everything
-committed when the request arrived, then judges again: once per request, however many proposals it holds.
+Admission uses the identities that this node has applied. They may lag behind the entries that another node has already
+acknowledged, but 401 and 403 are final responses. So if the registry causes a refusal, the node first applies
+everything that was committed when the request arrived, and then checks again. It does so once per request, however many
+proposals the request holds.
 
 Refusals of an authenticated signer are recorded in the node's list of refusals (`GET /rejections`), where operators see
-who tried what. Refusals of unauthenticated requests are not: anyone could fill the list with them and push out the real
-ones.
+who tried what. Refusals of unauthenticated requests are not, because anyone could fill the list with them and push out
+the real ones.
 
 The scan for secrets comes last (cluster/proposals/secret_check.py). A proposal that contains a secret is refused, and
 its project is quarantined. Only admitted proposals are scanned, so strangers cannot quarantine a project.
@@ -21,76 +22,83 @@ from aiohttp import web
 
 from cluster.http import placement
 from cluster.http.rate import RATE_LIMITS
-from cluster.http.request import NODE, context_of
-from cluster.shhh.report import quarantining
+from cluster.http.request import NODE_APP_KEY, get_request_context
+from cluster.shhh.report import select_quarantining_findings
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
 from swoosh.proposal import DEFAULT_PROJECT
 
 T = TypeVar("T")
-Judge = Callable[[Any], T | Refused]
-"""An admission check for one document."""
-Verdict: TypeAlias = T | Refused | Unavailable
+AdmissionCheck = Callable[[Any], T | Refused]
+"""Checks whether one document may be admitted."""
+AdmissionResult: TypeAlias = T | Refused | Unavailable
 
-CHECKED_PER_SLICE = 8
-"""How many documents are checked before other requests get a turn: about a millisecond of work."""
+DOCUMENTS_PER_SLICE = 8
+"""This many documents are checked before other requests get a turn, which takes about a millisecond."""
 
-OF_REGISTRY = frozenset({Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
-"""Refusals that depend on the registered identities, of which this node may have an old state."""
-PROVEN = frozenset({Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
-"""Refusals that are given only after the signature was verified."""
+REGISTRY_REFUSAL_CODES = frozenset({Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
+"""These refusals depend on the registered identities, and this node's copy of those may be out of date."""
+AUTHENTICATED_REFUSAL_CODES = frozenset({Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
+"""These refusals are given only after the signature has been verified."""
 
 
-async def admit(request: web.Request, judge: Judge[T], documents: Sequence[Any]) -> list[Verdict[T]]:
-    """Check each document and return the results in order. A document that is already a refusal is passed on.
+async def check_documents(
+    request: web.Request, judge: AdmissionCheck[T], documents: Sequence[Any]
+) -> list[AdmissionResult[T]]:
+    """Check each document and return the results in order. Pass on a document that is already a refusal.
 
     Raises:
-        Malformed: as `judge` does.
+        Malformed: `judge` raises it for an invalid document.
     """
-    verdicts: list[Verdict[T]] = []
+    verdicts: list[AdmissionResult[T]] = []
     for position, document in enumerate(documents):
-        if position and position % CHECKED_PER_SLICE == 0:
-            await request.app[NODE].clock.sleep(0)
-        verdicts.append(document if isinstance(document, Refused) else await check(request, judge, document))
+        if position and position % DOCUMENTS_PER_SLICE == 0:
+            await request.app[NODE_APP_KEY].clock.sleep(0)
+        verdicts.append(document if isinstance(document, Refused) else await check_document(request, judge, document))
     return verdicts
 
 
-async def check(request: web.Request, judge: Judge[T], document: Any) -> Verdict[T]:
-    """Check one document.
+async def check_document(request: web.Request, judge: AdmissionCheck[T], document: Any) -> AdmissionResult[T]:
+    """Check one document's admission, rate limits and secrets.
 
     Raises:
-        Malformed: as `judge` does.
+        Malformed: `judge` raises it for an invalid document.
     """
-    node, context, verdict = request.app[NODE], context_of(request), judge(document)
-    if isinstance(verdict, Refused) and verdict.code in OF_REGISTRY and not context.is_current:
+    node, context, verdict = request.app[NODE_APP_KEY], get_request_context(request), judge(document)
+    if isinstance(verdict, Refused) and verdict.code in REGISTRY_REFUSAL_CODES and not context.is_current:
         missing = await node.reader.read("linearizable", context.due)
         if missing is not None:
             return missing
         context.is_current, verdict = True, judge(document)
     if isinstance(verdict, Refused):
         verdict = node.secret_check.redact_refusal(verdict)
-    signer = _proven_signer(document, verdict)
+    signer = _get_verified_signer(document, verdict)
     if signer:
         signed = document.get("proposals", [document])
         proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
         projects = [each.get("project", DEFAULT_PROJECT) for each in proposals]
-        excess = request.app[RATE_LIMITS].charge(signer, len(signed), projects)
+        excess = request.app[RATE_LIMITS].charge_signer_and_projects(signer, len(signed), projects)
         if excess is not None:
             return excess
-    result: Verdict[T] = verdict
-    if not isinstance(verdict, Refused) and (secrets := quarantining(node.secret_check.scan_request(document))):
+    result: AdmissionResult[T] = verdict
+    if not isinstance(verdict, Refused) and (
+        secrets := select_quarantining_findings(node.secret_check.scan_request(document))
+    ):
         result = await node.secret_check.refuse(document, secrets, context.due, dry_run=context.dry_run)
     elif not isinstance(verdict, Refused):
-        result = placement.refusal(request, document) or verdict
+        result = placement.find_placement_refusal(request, document) or verdict
     if isinstance(result, Refused) and signer and not context.dry_run:
         node.refusals.add(result, signer)
     return result
 
 
-def _proven_signer(document: Any, verdict: object) -> str:
-    """Who has signed a document; empty if the signature was not verified. In an insecure cluster there may be none."""
+def _get_verified_signer(document: Any, verdict: object) -> str:
+    """Return the document's signer, or an empty string if no signature was verified.
+
+    In an insecure cluster, a document may be unsigned.
+    """
     if not isinstance(document, dict) or document.get("signature") is None:
         return ""
-    if isinstance(verdict, Refused) and verdict.code not in PROVEN:
+    if isinstance(verdict, Refused) and verdict.code not in AUTHENTICATED_REFUSAL_CODES:
         return ""
     return principal.normalise(document["provider"] if "provider" in document else document["signer"])

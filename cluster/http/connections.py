@@ -1,7 +1,7 @@
-"""aiohttp's side of each connection, with our own answers to requests that it cannot read.
+"""Extends aiohttp's connection handler with SWOOSH's own responses to requests that aiohttp cannot parse.
 
-aiohttp quotes such a request in its answer and in the log. But a header may hold the secret of another site: the
-cookies of a single sign-on easily become too long. So only known phrases of what aiohttp says are repeated.
+aiohttp quotes such a request in its response and in the log. But a header may hold the secret of another site, since
+the cookies of a single sign-on easily become too long. So only known phrases of aiohttp's messages are repeated.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from cluster.network.closing import close_port
 from cluster.network.opening import open_port
 from swoosh.outcome import Code
 
-PHRASES = (
+SAFE_ERROR_PREFIXES = (
     "Received HTTPS traffic on an HTTP port",
     "Missing 'Host' header",
     "Duplicate 'Host' header",
@@ -33,18 +33,18 @@ PHRASES = (
     "Transfer-Encoding can't be present with Content-Length",
     "Invalid character in chunk size",
 )
-"""The beginnings of aiohttp's error messages that are safe to repeat. Some messages go on to quote the request."""
+"""These beginnings of aiohttp's error messages are safe to repeat. Some messages go on to quote the request."""
 _log = structlog.get_logger(__name__)
 
 
-class Handler(web.RequestHandler):
-    """aiohttp's side of one connection."""
+class ConnectionHandler(web.RequestHandler):
+    """Handles one connection for aiohttp, with SWOOSH's own error responses."""
 
     __slots__ = ()
 
     @property
     def is_idle(self) -> bool:
-        """Whether it has answered every request that it was given."""
+        """Return whether the handler has answered every request that it was given."""
         return self._waiter is not None and not self._waiter.done()
 
     def handle_error(
@@ -54,48 +54,54 @@ class Handler(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """Answer a request that cannot be read, or for which the application has no answer."""
+        """Build the response to a request that cannot be parsed, or for which the application returned no response."""
         if request.writer.output_size > 0:
             raise ConnectionError("a part of another answer is sent already")
         if isinstance(exc, HttpProcessingError):
-            response = _refuse(request, _fault(exc))
-        elif _expects_more(request):
-            response = _refuse(request, "Expect: only 100-continue is known")
+            response = _refuse_malformed_request(request, _describe_parse_error(exc))
+        elif _has_unknown_expect_header(request):
+            response = _refuse_malformed_request(request, "Expect: only 100-continue is known")
         else:
             _log.error("handler raised", method=request.method, exc_info=exc)
-            response = responses.internal(request)
+            response = responses.build_internal_error_response(request)
         response.force_close()
         return response
 
     async def finish_response(
         self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
     ) -> tuple[web.StreamResponse, bool]:
-        """Send an answer. aiohttp has one of its own for `Expect`, before it calls the application."""
-        is_theirs = isinstance(resp, responses.RoutingError) and _expects_more(request)
+        """Send a response.
+
+        Replace the one that aiohttp itself produces for an unknown `Expect` header before it calls the application.
+        """
+        is_theirs = isinstance(resp, responses.RoutingError) and _has_unknown_expect_header(request)
         ours = self.handle_error(request) if is_theirs else resp
         return await super().finish_response(request, ours, start_time)
 
 
-def handlers(runner: web.AppRunner, **options: Any) -> Callable[[], Handler]:
-    """Makes the handler of each connection to an application; for `open_port`. Options are those of aiohttp."""
+def build_handler_factory(runner: web.AppRunner, **options: Any) -> Callable[[], ConnectionHandler]:
+    """Return a factory for `open_port` that creates the handler of each connection to an application.
+
+    The options go to aiohttp.
+    """
     server, loop = runner.server, asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"
-    return lambda: Handler(server, loop=loop, **options)
+    return lambda: ConnectionHandler(server, loop=loop, **options)
 
 
 @asynccontextmanager
-async def listening(
+async def serve_app_on_port(
     app: web.Application, host: str | None, port: int, *, shutdown_seconds: float = 60.0, **options: Any
 ) -> AsyncIterator[int]:
-    """Serve an application on a port, which is yielded. At the end, requests have ``shutdown_seconds`` to finish.
+    """Serve an application, and yield its port. At the end, requests have ``shutdown_seconds`` to finish.
 
     Raises:
-        OSError: the address cannot be bound.
+        OSError: The address cannot be bound.
     """
     runner = web.AppRunner(app, shutdown_timeout=shutdown_seconds)
     await runner.setup()
     try:
-        server = await open_port(handlers(runner, access_log=None, **options), host, port)
+        server = await open_port(build_handler_factory(runner, access_log=None, **options), host, port)
         try:
             yield server.sockets[0].getsockname()[1]
         finally:
@@ -104,17 +110,17 @@ async def listening(
         await runner.cleanup()
 
 
-def _fault(error: HttpProcessingError) -> str:
+def _describe_parse_error(error: HttpProcessingError) -> str:
     if isinstance(error, LineTooLong):
         return f"the address or a header has more than {error.args[1]} bytes"
-    known = next((phrase for phrase in PHRASES if error.message.startswith(phrase)), "it is not HTTP/1.1")
+    known = next((phrase for phrase in SAFE_ERROR_PREFIXES if error.message.startswith(phrase)), "it is not HTTP/1.1")
     return f"the request cannot be read: {known}"
 
 
-def _expects_more(request: web.BaseRequest) -> bool:
+def _has_unknown_expect_header(request: web.BaseRequest) -> bool:
     return request.headers.get("Expect", "").lower() not in ("", "100-continue")
 
 
-def _refuse(request: web.BaseRequest, reason: str) -> web.Response:
+def _refuse_malformed_request(request: web.BaseRequest, reason: str) -> web.Response:
     _log.info("refused", reason=reason, address=request.remote)
-    return responses.refuse(Code.MALFORMED, reason)
+    return responses.build_refusal_response(Code.MALFORMED, reason)

@@ -1,4 +1,4 @@
-"""Questions about earlier states: `GET /changes`, and `at` in other reads."""
+"""Serves reads of earlier states: `GET /changes`, and the parameter `at` of other reads."""
 
 from __future__ import annotations
 
@@ -10,8 +10,15 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.request import NODE, consistent, deadline, number, project_of, provenance
-from cluster.http.responses import Ended
+from cluster.http.request import (
+    NODE_APP_KEY,
+    build_read_provenance,
+    get_request_deadline,
+    parse_int_parameter,
+    parse_project_parameter,
+    wait_for_consistency,
+)
+from cluster.http.responses import EarlyResponse
 from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST, PastState
 from cluster.storage.history import LogMark
@@ -20,55 +27,59 @@ from swoosh.outcome import Code, Unavailable
 
 routes = web.RouteTableDef()
 
-STEPS = 100
-STEPS_MAX = 1_000
-_PLUS_AS_SPACE = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
-"""A time with an offset such as `+00:00` that was pasted into a URL, where an unescaped `+` stands for a space."""
+DEFAULT_CHANGES_LIMIT = 100
+CHANGES_LIMIT_MAX = 1_000
+_UNESCAPED_OFFSET_PATTERN = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
+"""Matches a time with an offset such as `+00:00` that was pasted into a URL, where an unescaped `+` becomes a space."""
 
 
 @routes.get("/changes")
 async def get_changes(request: web.Request) -> web.Response:
-    """What changed in a project after the place `from` up to `to`, transition by transition, and who proposed it."""
-    project = project_of(request)
-    limit = max(1, number(request, "limit", STEPS, STEPS_MAX))
-    await consistent(request)
-    newest = request.app[NODE].machine.position.index
+    """Respond with each transition of a project after the log position `from` and up to `to`, with its changes and
+    its proposer.
+    """
+    project = parse_project_parameter(request)
+    limit = max(1, parse_int_parameter(request, "limit", DEFAULT_CHANGES_LIMIT, CHANGES_LIMIT_MAX))
+    await wait_for_consistency(request)
+    newest = request.app[NODE_APP_KEY].machine.position.index
     since, upto = (
-        place_of(request, "from"),
-        place_of(request, "to") if "to" in request.query else LogMark(newest, LATEST),
+        parse_log_position(request, "from"),
+        parse_log_position(request, "to") if "to" in request.query else LogMark(newest, LATEST),
     )
     if (since.stamp_us == LATEST) == (upto.stamp_us == LATEST) and since > upto:
         raise Malformed("from: it is after `to`")
-    seen = await see(request, project, upto, since=since, steps_max=limit)
-    known = request.app[NODE].machine.registry.identity
-    steps = [{**msgspec.to_builtins(step), "name": getattr(known(step.signer), "name", "")} for step in seen.steps]
-    following = seen.index if len(steps) >= limit and seen.index < upto.index else None
-    said = {"project": project, "changes": steps, "next": following}
-    return responses.ok({**said, **provenance(request), "index": seen.index})
+    past_state = await read_past_project(request, project, upto, since=since, steps_max=limit)
+    known = request.app[NODE_APP_KEY].machine.registry.identity
+    steps = [
+        {**msgspec.to_builtins(step), "name": getattr(known(step.signer), "name", "")} for step in past_state.steps
+    ]
+    following = past_state.index if len(steps) >= limit and past_state.index < upto.index else None
+    body = {"project": project, "changes": steps, "next": following}
+    return responses.build_ok_response({**body, **build_read_provenance(request), "index": past_state.index})
 
 
-def place_of(request: web.Request, name: str) -> LogMark:
-    """The place in the log that the query names by an index or a time, in UTC unless it says otherwise.
+def parse_log_position(request: web.Request, name: str) -> LogMark:
+    """Parse a query parameter as a log position, given as an index or a time. A time without an offset is in UTC.
 
     Raises:
-        Malformed: it is neither, or that entry does not exist yet.
+        Malformed: The value is neither, or that entry does not exist yet.
     """
-    newest, text = request.app[NODE].machine.position.index, request.query.get(name, "")
+    newest, text = request.app[NODE_APP_KEY].machine.position.index, request.query.get(name, "")
     if not text.isdecimal():
-        return LogMark(newest, _time_us(name, text))
-    index = number(request, name, newest)
+        return LogMark(newest, _parse_time_us(name, text))
+    index = parse_int_parameter(request, name, newest)
     if index > newest:
         raise Malformed(f"{name}: the newest entry is {newest}, got {index}")
     return LogMark(index, LATEST)
 
 
-def _time_us(name: str, text: str) -> int:
+def _parse_time_us(name: str, text: str) -> int:
     if "#" in text:
         raise Malformed(
             f"{name}: {text[:40]!r} is an HLC, the time of a proposal, which is not that of its log entry; give the "
             "entry's index, or its time from `swoosh log`"
         )
-    pasted = _PLUS_AS_SPACE.fullmatch(text)
+    pasted = _UNESCAPED_OFFSET_PATTERN.fullmatch(text)
     try:
         named = datetime.fromisoformat("+".join(pasted.groups()) if pasted else text)
     except ValueError:
@@ -79,17 +90,17 @@ def _time_us(name: str, text: str) -> int:
     return max(0, since // timedelta(microseconds=1))
 
 
-async def see(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
-    """The project at an earlier place. Raises Ended if it cannot be shown."""
-    node = request.app[NODE]
+async def read_past_project(request: web.Request, project: str, upto: LogMark, **further: Any) -> PastState:
+    """Read the project's state at an earlier log position. Raise EarlyResponse if it is not available."""
+    node = request.app[NODE_APP_KEY]
     if node.look_back is None:
         reason = "this node keeps no earlier states; GET /wal has the records"
-        raise Ended(responses.refuse(Code.NOT_IMPLEMENTED, reason))
-    found = await node.look_back.read_past_state(project, upto, deadline(request), **further)
+        raise EarlyResponse(responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason))
+    found = await node.look_back.read_past_state(project, upto, get_request_deadline(request), **further)
     if isinstance(found, Unavailable):
-        raise Ended(found)
+        raise EarlyResponse(found)
     if isinstance(found, StateNotKept):
         oldest = node.look_back.oldest_index(project)
         shown = "none can be shown yet" if oldest is None else f"the oldest that can be shown is {oldest}"
-        raise Ended(responses.refuse(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))
+        raise EarlyResponse(responses.build_refusal_response(Code.NOT_KEPT, f"{found.reason}; {shown}", oldest=oldest))
     return found

@@ -1,18 +1,18 @@
-"""The fast path: the most frequent requests reach their handlers with less work by aiohttp.
+"""Implements the fast path, on which the most frequent requests reach their handlers with less work by aiohttp.
 
-A complete request to one of `ROUTES` or to WHOOSH's task routes is given to the application's own middleware and
-handler, so its answer, limits and checks are those of any other request. Three things differ: parsed heads are cached,
-the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response is written
+A complete request to one of `FAST_PATH_ROUTES` or to WHOOSH's task routes is given to the application's own middleware
+and handler, so its response, limits and checks are those of any other request. Three things differ: parsed heads are
+cached, the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response is written
 directly. Every other request goes through aiohttp as usual.
 
-Why there are two paths: through aiohttp, the same handler takes almost twice the processor time for a read of a state,
-and half as much again for a proposal, not counting signatures, system calls and consensus. Even an empty handler there
-costs two thirds of a whole read here. Also, request_admission.py can limit the time spent on a flood only if the work
-starts when the request is admitted.
+There are two paths because aiohttp is slower. Through it, the same handler takes almost twice the processor time for a
+read of a state, and half as much again for a proposal, not counting signatures, system calls and consensus. Even an
+empty handler there costs two thirds of a whole read here. Also, request_admission.py can limit the time spent on a
+flood only if the work starts when the request is admitted.
 
-The middleware of plugins and that of shared_answers.py do not run here, so `ROUTES` must have no route that a plugin
-handles. The task routes are left to aiohttp while a plugin has middleware, as during the migration from WHOOSH.
-tests/http/test_both_paths.py checks that both paths give the same answers.
+The middleware of plugins and that of shared_answers.py do not run here, so `FAST_PATH_ROUTES` must have no route that a
+plugin handles. The task routes are left to aiohttp while a plugin has middleware, as during the migration from WHOOSH.
+tests/http/test_both_paths.py checks that both paths give the same responses.
 """
 
 from __future__ import annotations
@@ -30,45 +30,55 @@ from aiohttp.http import HttpProcessingError, HttpRequestParser, HttpVersion11, 
 from aiohttp.streams import EMPTY_PAYLOAD
 
 from cluster.http.access import REQUEST_ID_HEADER
-from cluster.http.connections import Handler
+from cluster.http.connections import ConnectionHandler
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.middleware import add_own_headers, check_and_handle
-from cluster.http.request import BODY, NODE
+from cluster.http.middleware import add_swoosh_headers, check_and_handle
+from cluster.http.request import BODY_REQUEST_KEY, NODE_APP_KEY
 from swoosh import limits
 
-ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
-TASK_ROUTES = (b"GET /api/v1/tasks", b"POST /api/v1/tasks/")
-"""How the requests to WHOOSH's task routes begin."""
+FAST_PATH_ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
+TASK_REQUEST_PREFIXES = (b"GET /api/v1/tasks", b"POST /api/v1/tasks/")
+"""Requests to WHOOSH's task routes begin with these bytes."""
 HAS_PLUGIN_MIDDLEWARE = web.AppKey("has_plugin_middleware", bool)
 HEAD_BYTES_MAX = 4_096
 HEADERS_MAX = 48
-"""Both are below the listener's limits. The first also bounds the memory of the cache."""
+"""This limit and `HEAD_BYTES_MAX` are below the listener's limits.
 
-_PREFIXES = TASK_ROUTES + tuple(f"{method} {path}{end}".encode() for method, path in ROUTES for end in " ?")
-_REQUEST_ID = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
-_LEFT_TO_AIOHTTP = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
-"""The last is read by the middleware of shared_answers.py."""
+`HEAD_BYTES_MAX` also bounds the memory of the cache.
+"""
+
+_FAST_REQUEST_PREFIXES = TASK_REQUEST_PREFIXES + tuple(
+    f"{method} {path}{end}".encode() for method, path in FAST_PATH_ROUTES for end in " ?"
+)
+_REQUEST_ID_PATTERN = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
+_SLOW_PATH_HEADERS = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
+"""A request with one of these headers goes through aiohttp. The middleware of shared_answers.py reads
+`Cache-Control`.
+"""
 _NO_TASK: Any = None
 _log = structlog.get_logger(__name__)
 
 
-class Head(NamedTuple):
-    """The parsed head of a request, and where its body starts and ends in the received bytes."""
+class ParsedRequestHead(NamedTuple):
+    """Holds the parsed head of a request, and the offsets at which its body starts and ends in the received bytes."""
 
     message: RawRequestMessage
     body_start: int
     body_end: int
 
 
-def parse_head(data: bytes) -> Head | None:
-    """The head with which ``data`` begins. None if it is incomplete, or if the request is not one for the fast path."""
+def parse_request_head(data: bytes) -> ParsedRequestHead | None:
+    """Parse the request head at the start of ``data``.
+
+    Return None if it is incomplete, or if the request cannot take the fast path.
+    """
     end = data.find(b"\r\n\r\n", 0, HEAD_BYTES_MAX)
-    if end < 0 or not data.startswith(_PREFIXES):
+    if end < 0 or not data.startswith(_FAST_REQUEST_PREFIXES):
         return None
     head = data[: end + 4]
     # A proxy gives each request its own id. Without that line, a caller's heads repeat, so the cache has them.
-    request_id = _REQUEST_ID.search(head)
-    parsed = _parse(head[: request_id.start()] + head[request_id.end() :] if request_id else head)
+    request_id = _REQUEST_ID_PATTERN.search(head)
+    parsed = _parse_head_cached(head[: request_id.start()] + head[request_id.end() :] if request_id else head)
     if parsed is None:
         return None
     message, length = parsed
@@ -78,46 +88,49 @@ def parse_head(data: bytes) -> Head | None:
         headers = message.headers.copy()
         headers[REQUEST_ID_HEADER] = request_id[1].decode()
         message = message._replace(headers=type(message.headers)(headers))
-    return Head(message, len(head), len(head) + length)
+    return ParsedRequestHead(message, len(head), len(head) + length)
 
 
 @lru_cache(maxsize=1_024)
-def _parse(head: bytes) -> tuple[RawRequestMessage, int] | None:
-    """A head as aiohttp parses it, and the length of its body. None if the request is not one for the fast path."""
+def _parse_head_cached(head: bytes) -> tuple[RawRequestMessage, int] | None:
+    """Parse a head with aiohttp, and return it with the length of its body.
+
+    Return None if the request cannot take the fast path.
+    """
     loop = asyncio.get_running_loop()
     parser = HttpRequestParser(BaseProtocol(loop), loop, HEAD_BYTES_MAX, max_headers=HEADERS_MAX, auto_decompress=False)
     try:
         [(message, _)], _, _ = parser.feed_data(head)
     except (HttpProcessingError, ValueError):
         return None
-    if message.version != HttpVersion11 or any(name in message.headers for name in _LEFT_TO_AIOHTTP):
+    if message.version != HttpVersion11 or any(name in message.headers for name in _SLOW_PATH_HEADERS):
         return None
     length = int(message.headers.get("Content-Length", 0))
     return (message, length) if length <= limits.BODY_BYTES_MAX else None
 
 
 class FastPath:
-    """The fast path of one listener."""
+    """Serves the most frequent requests of one listener, bypassing most of aiohttp."""
 
     def __init__(self, app: web.Application) -> None:
-        self._app, self._loop, self._clock = app, asyncio.get_running_loop(), app[NODE].clock
+        self._app, self._loop, self._clock = app, asyncio.get_running_loop(), app[NODE_APP_KEY].clock
         self._routes: dict[tuple[str, str], web.UrlMappingMatchInfo] = {}
         for route in app.router.routes():
-            if route.resource is not None and (key := (route.method, route.resource.canonical)) in ROUTES:
+            if route.resource is not None and (key := (route.method, route.resource.canonical)) in FAST_PATH_ROUTES:
                 self._routes[key] = web.UrlMappingMatchInfo({}, route)
                 self._routes[key].add_app(app)
 
-    def is_open_to(self, data: bytes) -> bool:
-        """False for a request that the middleware of a plugin must see."""
-        return not (data.startswith(TASK_ROUTES) and self._app[HAS_PLUGIN_MIDDLEWARE])
+    def may_handle_request(self, data: bytes) -> bool:
+        """Return False for a request that the middleware of a plugin must see."""
+        return not (data.startswith(TASK_REQUEST_PREFIXES) and self._app[HAS_PLUGIN_MIDDLEWARE])
 
-    async def answer(self, connection: Handler, head: Head, data: bytes) -> bool:
-        """Handle a complete request and write its response. Returns whether the connection stays open."""
+    async def serve_request(self, connection: ConnectionHandler, head: ParsedRequestHead, data: bytes) -> bool:
+        """Handle a complete request and write its response. Return whether the connection stays open."""
         message, loop = head.message, self._loop
         writer = StreamWriter(connection, loop)
         request = web.Request(message, EMPTY_PAYLOAD, connection, writer, _NO_TASK, loop)
         if message.method == "POST":
-            request[BODY] = data[head.body_start :]
+            request[BODY_REQUEST_KEY] = data[head.body_start :]
         try:
             if (route := self._routes.get((message.method, message.url.raw_path))) is None:
                 route = await self._app.router.resolve(request)
@@ -126,9 +139,9 @@ class FastPath:
             response = await check_and_handle(request, route.handler)
             body = response.body if isinstance(response, web.Response) else None
             if isinstance(body, bytes) and response.keep_alive is None and not message.should_close:
-                add_own_headers(request, response)
+                add_swoosh_headers(request, response)
                 response.headers["Content-Length"] = str(len(body))
-                response.headers["Date"] = _date(self._clock.wall_us() // 1_000_000)
+                response.headers["Date"] = _format_http_date(self._clock.wall_us() // 1_000_000)
                 await writer.write_headers(f"HTTP/1.1 {response.status} {response.reason}", response.headers)
                 await writer.write_eof(body)
             else:  # it is chunked, has no body, or ends the connection
@@ -144,5 +157,5 @@ class FastPath:
 
 
 @lru_cache(maxsize=1)
-def _date(seconds: int) -> str:
+def _format_http_date(seconds: int) -> str:
     return formatdate(seconds, usegmt=True)

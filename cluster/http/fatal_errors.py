@@ -1,19 +1,19 @@
-"""Errors in a request that stop the whole node, not only the request."""
+"""Stops the whole node if a request runs into a fatal error."""
 
 from __future__ import annotations
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 
 
 def stop_if_fatal(error: Exception, path: str) -> None:
-    """End the process if its stored data is damaged, or if it has no memory left; otherwise return.
+    """End the process if its stored data is damaged, or if it has no memory left. Otherwise, return.
 
-    A node must not vote based on damaged data, and a leader without memory can only refuse, so another must take over.
-    ``path`` is that of the request, without secrets.
+    A node must not vote based on damaged data. A leader without memory can only refuse, so another must take over.
+    ``path`` is the request's path with secrets redacted.
     """
-    if isinstance(error, Corrupt):
-        exits.fatal(ExitCode.DAMAGED, str(error), path=path)
+    if isinstance(error, CorruptDataError):
+        exits.exit_fatally(ExitCode.DAMAGED, str(error), path=path)
     if isinstance(error, MemoryError):
-        exits.unforeseen("out of memory while answering a request", error, path=path)
+        exits.exit_on_unhandled_error("out of memory while answering a request", error, path=path)

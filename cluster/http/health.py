@@ -1,8 +1,8 @@
-"""Health of the node: one document for people and monitors, and four probes for load balancers.
+"""Reports the health of the node, with one document for people and monitors, and four probes for load balancers.
 
-`GET /health` answers 200 as long as the process serves requests, even if the node is cold or has no leader. Otherwise a
-container's health check would restart the node, which helps in neither case. The probes answer 200 or 503 with one line
-of text.
+`GET /health` responds with 200 as long as the process serves requests, even if the node has not caught up or has no
+leader. Otherwise a container's health check would restart the node, which helps in neither case. The probes respond
+with 200 or 503 and one line of text.
 """
 
 from __future__ import annotations
@@ -13,8 +13,14 @@ from typing import Any, Literal, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.project_status import status_fields
-from cluster.http.request import NODE, READ_THROTTLE, head_of, number, project_of
+from cluster.http.project_status import build_status_fields
+from cluster.http.request import (
+    NODE_APP_KEY,
+    READ_THROTTLE,
+    get_committed_project,
+    parse_int_parameter,
+    parse_project_parameter,
+)
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
 from cluster.providers.provider import CountingProvider
@@ -22,7 +28,7 @@ from cluster.raft.driver import Role
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
 from swoosh import state
-from swoosh.project_status import condition_of
+from swoosh.project_status import get_project_condition
 from swoosh.state import Project
 
 routes = web.RouteTableDef()
@@ -33,12 +39,14 @@ except PackageNotFoundError:  # run from a source tree that was never installed
     VERSION = "source"
 
 
-PROBES = ("/health/live", "/health/ready", "/leader", "/follower")
-"""For load balancers."""
+PROBE_PATHS = ("/health/live", "/health/ready", "/leader", "/follower")
+"""Load balancers poll these paths."""
 
 
-class Quorum(NamedTuple):
-    """Whether this node hears a majority, and how many more members may fail before the majority is lost."""
+class QuorumStatus(NamedTuple):
+    """Says whether this node is in contact with a majority, and how many more members may fail before the majority
+    is lost.
+    """
 
     heard: bool
     faults_left: int
@@ -47,16 +55,17 @@ class Quorum(NamedTuple):
 
 @routes.get("/health")
 async def get_health(request: web.Request) -> web.Response:
-    """The node's health, with the fields of the brief and of v1.0.0. Fields are null until the node has verified their
-    values.
+    """Respond with the node's health, with the fields of the brief and of v1.0.0.
+
+    Fields are null until the node has verified their values.
     """
     await request.app[READ_THROTTLE].wait()
-    node = request.app[NODE]
+    node = request.app[NODE_APP_KEY]
     raft = node.raft
-    quorum, snapshot = quorum_of(node), node.snapshots.newest
-    return responses.ok(
+    quorum, snapshot = compute_quorum_status(node), node.snapshots.newest
+    return responses.build_ok_response(
         {
-            "status": status_of(node, quorum),
+            "status": compute_health_status(node, quorum),
             "reason": node.health.reason,
             "missing": node.health.unready_reasons,
             "node": node.config.node_id,
@@ -78,10 +87,10 @@ async def get_health(request: web.Request) -> web.Response:
             "disk": {"free_bytes": node.disk.free_bytes, **node.disk_space.build_status()},
             "member_change": node.member_change.build_status(),
             "removed": node.greetings.is_removed,
-            "installs": installs_of(node),
+            "installs": describe_snapshot_transfers(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
-            **_of_project(node, head_of(node, project_of(request))),
+            **_build_project_fields(node, get_committed_project(node, parse_project_parameter(request))),
             "cluster_hash": node.machine.cluster_hash if node.health.caught_up else None,
             **node.checkpoints.build_status(),
             "scrub": node.scrubber.build_status(),
@@ -89,29 +98,34 @@ async def get_health(request: web.Request) -> web.Response:
             "policy": node.secret_check.build_status(),
             "settings_differ": node.peer_checks.differing_settings(),
             "outbound": node.outbound_rules.closed(None) or "open",
-            "breakers": node.outbound_rules.resting(),
-            "providers": troubles_of(node) if leads(node) else None,
-            "outboxes": outboxes_of(node),
+            "breakers": node.outbound_rules.list_open_breakers(),
+            "providers": get_provider_problems(node) if is_leader(node) else None,
+            "outboxes": collect_outbox_gauges(node),
             "archive": bool(node.config.file.archive.path),
             "cluster_id": node.machine.cluster_id,
             "version": VERSION,
             "chart_hash": node.chart.hash,
-            "charts": [chart.hash for chart in node.machine.build.every()],
+            "charts": [chart.hash for chart in node.machine.build.list_all_charts()],
             "insecure": node.insecure,
-            "readers": readers_of(node),
+            "readers": describe_read_access(node),
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
-            "caller_certificate_until": caller_certificate_until(node),
+            "caller_certificate_until": get_caller_certificate_expiry(node),
         }
     )
 
 
-def caller_certificate_until(node: Node) -> int | None:
-    """When the certificate for callers expires, in seconds since 1970; None if the node serves them without TLS."""
+def get_caller_certificate_expiry(node: Node) -> int | None:
+    """Return when the certificate for clients expires, in seconds since 1970.
+
+    Return None if the node serves clients without TLS.
+    """
     return None if node.caller_certificate is None else node.caller_certificate.expires_at
 
 
-def readers_of(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
-    """Who can read projects and tasks: through `/state` and SWOOSH's other reads, and through WHOOSH's routes."""
+def describe_read_access(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
+    """Say who can read projects and tasks, both through SWOOSH's own routes such as `/state` and through WHOOSH's
+    routes.
+    """
     access = node.config.whoosh.access
     return {
         "state": "token" if node.config.read_tokens else "anybody",
@@ -119,35 +133,42 @@ def readers_of(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
     }
 
 
-def troubles_of(node: Node) -> dict[str, str | None]:
-    """The current problem of each outside system, with secrets redacted."""
-    told, _ = node.secret_check.scanner.redact({provider.name: provider.problem for provider in node.providers})
-    return dict(told)
+def get_provider_problems(node: Node) -> dict[str, str | None]:
+    """Return the current problem of each outside system, with secrets redacted."""
+    redacted, _ = node.secret_check.scanner.redact({provider.name: provider.problem for provider in node.providers})
+    return dict(redacted)
 
 
-def leads(node: Node) -> bool:
-    """Whether this node is the leader. Only the leader talks to outside systems."""
+def is_leader(node: Node) -> bool:
+    """Return whether this node is the leader. Only the leader talks to outside systems."""
     return node.raft.role is Role.LEADER
 
 
-def outboxes_of(node: Node) -> dict[str, dict[str, int | float]] | None:
-    """Counts of each outbox that has a sink. Null on followers: only the leader delivers."""
-    if not leads(node):
+def collect_outbox_gauges(node: Node) -> dict[str, dict[str, int | float]] | None:
+    """Return the counts of each outbox that has a sink.
+
+    Return None on followers, since only the leader delivers records.
+    """
+    if not is_leader(node):
         return None
     now_us = node.clock.wall_us()
     return {each.name: each.gauges(now_us) for each in node.providers if isinstance(each, Outbox)}
 
 
-def quorum_of(node: Node) -> Quorum:
-    """The quorum as this node sees it."""
+def compute_quorum_status(node: Node) -> QuorumStatus:
+    """Compute the status of the quorum as this node sees it."""
     peers = node.raft.peers()
-    here = (not node.raft.rejoining) + sum(peer.reachable and peer.counts for peer in peers)
+    available_members = (not node.raft.rejoining) + sum(peer.reachable and peer.counts for peer in peers)
     majority = (len(peers) + 1) // 2 + 1
-    return Quorum(node.raft.has_quorum_contact(), max(0, here - majority), here == len(peers) + 1)
+    return QuorumStatus(
+        node.raft.has_quorum_contact(), max(0, available_members - majority), available_members == len(peers) + 1
+    )
 
 
-def installs_of(node: Node) -> dict[str, Any]:
-    """Snapshot transfers: to this node, from this node, and the members for which the leader keeps its log."""
+def describe_snapshot_transfers(node: Node) -> dict[str, Any]:
+    """Describe the snapshot transfers to and from this node, and name the members for which the leader keeps its
+    log.
+    """
     lent = node.donor.loan
     return {
         "here": node.installer.progress,
@@ -156,9 +177,9 @@ def installs_of(node: Node) -> dict[str, Any]:
     }
 
 
-def gauges(node: Node, *, watchers: int) -> Gauges:
-    """The values of the node's gauges."""
-    raft, quorum = node.raft, quorum_of(node)
+def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
+    """Return the current values of the node's gauges."""
+    raft, quorum = node.raft, compute_quorum_status(node)
     peers, usage = raft.peers(), node.disk_space.usage
     return Gauges(
         role=raft.role.name.lower(),
@@ -191,18 +212,20 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         policy_agrees=node.secret_check.build_status()["agrees"],
         outbound_open=node.outbound_rules.closed(None) is None,
         outbound_seconds_left=node.outbound_rules.seconds_left(),
-        breakers_open=len(node.outbound_rules.resting()),
+        breakers_open=len(node.outbound_rules.list_open_breakers()),
         outbound_calls=node.outbound_rules.counts,
-        outboxes=outboxes_of(node) or {},
+        outboxes=collect_outbox_gauges(node) or {},
         certificate_seconds_left=_seconds_until(
             node, None if node.certificate is None else node.certificate.expires_at
         ),
-        caller_certificate_seconds_left=_seconds_until(node, caller_certificate_until(node)),
-        log_writes_dropped=logs.dropped(),
+        caller_certificate_seconds_left=_seconds_until(node, get_caller_certificate_expiry(node)),
+        log_writes_dropped=logs.get_dropped_write_count(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
         snapshot_check_running_s=node.snapshots.check_running_s,
         is_cleanup_pending=node.cleanup.progress.is_pending,
-        providers_well={provider.name: provider.problem is None for provider in node.providers} if leads(node) else {},
+        providers_well={provider.name: provider.problem is None for provider in node.providers}
+        if is_leader(node)
+        else {},
         providers_counts={
             provider.name: provider.counts for provider in node.providers if isinstance(provider, CountingProvider)
         },
@@ -213,10 +236,10 @@ def _seconds_until(node: Node, expires_at: int | None) -> float | None:
     return None if expires_at is None else expires_at - node.clock.wall_us() / 1e6
 
 
-def status_of(node: Node, quorum: Quorum) -> str:
-    """`healthy`, `degraded`, `cold`, `no_leader` or `diverged`.
+def compute_health_status(node: Node, quorum: QuorumStatus) -> str:
+    """Return `healthy`, `degraded`, `cold`, `no_leader` or `diverged`.
 
-    A node that disagrees with a majority ends its process, so it never answers here. `diverged` means that hashes
+    A node that disagrees with a majority ends its process, so it never reports a status. `diverged` means that hashes
     differ and no majority shows which is right.
     """
     if node.checkpoints.halted is not None:
@@ -228,8 +251,11 @@ def status_of(node: Node, quorum: Quorum) -> str:
     return "healthy" if quorum.all_here and node.raft.clock_ok and node.health.reason is None else "degraded"
 
 
-def _of_project(node: Node, project: Project | None) -> dict[str, Any]:
-    """Anybody may read these fields. So what the project waits for is left out where other reads need a token."""
+def _build_project_fields(node: Node, project: Project | None) -> dict[str, Any]:
+    """Build the fields of `GET /health` about one project.
+
+    Anybody may read them, so `waiting_for` is null if other reads need a token.
+    """
     if project is None or not isinstance(project.regions, state.ProjectRegions):
         names = (
             "licensed",
@@ -242,11 +268,11 @@ def _of_project(node: Node, project: Project | None) -> dict[str, Any]:
             "state_hash",
         )
         return dict.fromkeys(names)
-    control = state.control(project.regions)
+    control = state.derive_control_flags(project.regions)
     status = (
-        {"condition": condition_of(project.regions), "waiting_for": None}
+        {"condition": get_project_condition(project.regions), "waiting_for": None}
         if node.config.read_tokens
-        else status_fields(node, project.id, project.regions)
+        else build_status_fields(node, project.id, project.regions)
     )
     return {
         "licensed": project.regions.boot.licensed and project.regions.license.phase != "EXPIRED",
@@ -263,46 +289,49 @@ def _of_project(node: Node, project: Project | None) -> dict[str, Any]:
 
 
 @routes.get("/health/live")
-async def get_live(request: web.Request) -> web.Response:
-    """The process is running."""
-    return responses.probe(True, "live")
+async def get_liveness_probe(request: web.Request) -> web.Response:
+    """Respond with 200 as long as the process is running."""
+    return responses.build_probe_response(True, "live")
 
 
 @routes.get("/health/ready")
-async def get_ready(request: web.Request) -> web.Response:
-    """The node has caught up, hears a majority, can forward to the leader, and is at most `max_lag` entries behind the
-    commits it knows of."""
-    node = request.app[NODE]
+async def get_readiness_probe(request: web.Request) -> web.Response:
+    """Respond with 200 if the node has caught up, is in contact with a majority, can forward to the leader, and is
+    at most `max_lag` entries behind its commit index.
+    """
+    node = request.app[NODE_APP_KEY]
     lag = node.raft.commit_index - node.raft.applied_index
-    if "max_lag" in request.query and lag > number(request, "max_lag", 0):
-        return responses.probe(False, f"{lag} entries behind")
-    return responses.probe(not node.health.unready_reasons, "; ".join(node.health.unready_reasons) or "ready")
+    if "max_lag" in request.query and lag > parse_int_parameter(request, "max_lag", 0):
+        return responses.build_probe_response(False, f"{lag} entries behind")
+    return responses.build_probe_response(
+        not node.health.unready_reasons, "; ".join(node.health.unready_reasons) or "ready"
+    )
 
 
 @routes.get("/leader")
-async def get_leader(request: web.Request) -> web.Response:
-    """This node is the leader."""
-    return _role(request.app[NODE], Role.LEADER)
+async def get_leader_probe(request: web.Request) -> web.Response:
+    """Respond with 200 if this node is the leader and is ready."""
+    return _build_role_probe_response(request.app[NODE_APP_KEY], Role.LEADER)
 
 
 @routes.get("/follower")
-async def get_follower(request: web.Request) -> web.Response:
-    """This node follows a leader."""
-    return _role(request.app[NODE], Role.FOLLOWER)
+async def get_follower_probe(request: web.Request) -> web.Response:
+    """Respond with 200 if this node follows a leader and is ready."""
+    return _build_role_probe_response(request.app[NODE_APP_KEY], Role.FOLLOWER)
 
 
-def _role(node: Node, wanted: Role) -> web.Response:
+def _build_role_probe_response(node: Node, wanted: Role) -> web.Response:
     role, leader = node.raft.role, node.raft.leader
     holds = role is wanted and leader is not None and not node.health.unready_reasons
-    return responses.probe(
+    return responses.build_probe_response(
         holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.unready_reason or 'ready'}"
     )
 
 
-async def options(request: web.Request) -> web.Response:
-    """The methods of a probe."""
-    return responses.options("GET", "HEAD", "OPTIONS")
+async def get_probe_options(request: web.Request) -> web.Response:
+    """Respond with the HTTP methods that a probe allows."""
+    return responses.build_options_response("GET", "HEAD", "OPTIONS")
 
 
-for path in PROBES:
-    routes.options(path)(options)
+for path in PROBE_PATHS:
+    routes.options(path)(get_probe_options)

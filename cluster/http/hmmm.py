@@ -1,8 +1,10 @@
-"""Messages from HMMM: `POST /hmmm/messages`, and `GET /council/votes` for the votes the leader has collected.
+"""Receives messages from HMMM at `POST /hmmm/messages`.
+
+`GET /council/votes` lists the votes that the leader has collected.
 
 A node does not speak libp2p. A bridge posts each message as the JSON it was sent as, to any node, as often as it likes.
-Votes go to the leader's list; proposals are handled like `POST /transition`; all other messages are ignored, and the
-answer says so.
+Votes go to the leader's list, and proposals are handled as in `POST /transition`. All other messages are ignored, and
+the response says so.
 """
 
 from __future__ import annotations
@@ -10,13 +12,19 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses, transition
-from cluster.http.request import NODE, about, deadline, project_of, read_body
-from cluster.http.responses import Ended
+from cluster.http.request import (
+    NODE_APP_KEY,
+    get_request_deadline,
+    parse_project_parameter,
+    read_body,
+    set_request_project,
+)
+from cluster.http.responses import EarlyResponse
 from cluster.providers import hmmm_votes
 from cluster.providers.hmmm_votes import Tally
 from swoosh import canonical, limits
 from swoosh.proposal import DEFAULT_PROJECT
-from swoosh.quorum import Vote
+from swoosh.quorum import SubmittedVote
 
 routes = web.RouteTableDef()
 
@@ -24,22 +32,24 @@ routes = web.RouteTableDef()
 @routes.post("/hmmm/messages")
 async def post_message(request: web.Request) -> web.Response:
     """Handle one HMMM message."""
-    document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON))
+    document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE))
     found = hmmm_votes.parse_message(document)
     if found is None:
         reason = f"only {hmmm_votes.VOTE} and {hmmm_votes.PROPOSAL} change anything here"
-        return responses.ok({"success": True, "type": document["type"], "became": "ignored", "reason": reason})
-    if isinstance(found, Vote):
-        return await _vote(request, found)
-    about(request, found.get("project", DEFAULT_PROJECT))
-    [answer] = await transition.propose(request, [found])
-    return responses.respond(answer)
+        return responses.build_ok_response(
+            {"success": True, "type": document["type"], "became": "ignored", "reason": reason}
+        )
+    if isinstance(found, SubmittedVote):
+        return await _handle_vote(request, found)
+    set_request_project(request, found.get("project", DEFAULT_PROJECT))
+    [answer] = await transition.check_and_submit_proposals(request, [found])
+    return responses.build_outcome_response(answer)
 
 
-async def _vote(request: web.Request, vote: Vote) -> web.Response:
-    about(request, vote.project)
-    polled = await _poll(request, vote.project, vote)
-    return responses.ok(
+async def _handle_vote(request: web.Request, vote: SubmittedVote) -> web.Response:
+    set_request_project(request, vote.project)
+    polled = await _tally_votes_on_leader(request, vote.project, vote)
+    return responses.build_ok_response(
         {
             "success": True,
             "type": hmmm_votes.VOTE,
@@ -55,10 +65,13 @@ async def _vote(request: web.Request, vote: Vote) -> web.Response:
 
 @routes.get("/council/votes")
 async def get_votes(request: web.Request) -> web.Response:
-    """The votes collected for a project's council, each as it was received. They are not part of the state."""
-    node = request.app[NODE]
-    polled = await _poll(request, project_of(request), None)
-    return responses.ok(
+    """Respond with the votes collected for a project's council, each as it was received.
+
+    They are not part of the state.
+    """
+    node = request.app[NODE_APP_KEY]
+    polled = await _tally_votes_on_leader(request, parse_project_parameter(request), None)
+    return responses.build_ok_response(
         {
             "project": polled.project,
             "election": polled.election,
@@ -71,8 +84,8 @@ async def get_votes(request: web.Request) -> web.Response:
     )
 
 
-async def _poll(request: web.Request, project: str, vote: Vote | None) -> Tally:
-    polled = await request.app[NODE].submitter.tally_votes(project, vote, deadline(request))
+async def _tally_votes_on_leader(request: web.Request, project: str, vote: SubmittedVote | None) -> Tally:
+    polled = await request.app[NODE_APP_KEY].submitter.tally_votes(project, vote, get_request_deadline(request))
     if not isinstance(polled, Tally):
-        raise Ended(polled)
+        raise EarlyResponse(polled)
     return polled

@@ -11,24 +11,32 @@ from collections.abc import Collection
 from functools import lru_cache
 from ipaddress import ip_address
 
-_HOST = re.compile(r"(?:\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:\[\]]+))(?::\d*)?")
-ADVICE = "Use the node's IP address or localhost, have the name admitted, or send a token that the node knows."
+_HOST_HEADER_PATTERN = re.compile(r"(?:\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:\[\]]+))(?::\d*)?")
+HOST_REFUSAL_ADVICE = (
+    "Use the node's IP address or localhost, have the name admitted, or send a token that the node knows."
+)
 
 
-def is_foreign(host: str | None, admitted: Collection[str]) -> bool:
-    """Whether a node that admits these names must refuse a request with this header. Browsers always send one."""
+def is_foreign_host(host: str | None, admitted: Collection[str]) -> bool:
+    """Return whether a node that allows only the ``admitted`` names must refuse a request with this `Host` header.
+
+    Browsers always send the header.
+    """
     if not admitted or host is None:
         return False
-    found = _HOST.fullmatch(host)
+    found = _HOST_HEADER_PATTERN.fullmatch(host)
     if found is None:
         return True
     name = (found["ipv6"] or found["name"]).lower()
-    return name.removesuffix(".") not in admitted and not _is_address(name)
+    return name.removesuffix(".") not in admitted and not _is_ip_address(name)
 
 
-def why_refused(host: str) -> str:
-    """The reason for the refusal. It names the option, because clients show the reason and not always the advice."""
-    name = found["name"] if (found := _HOST.fullmatch(host)) and found["name"] else "NAME"
+def format_host_refusal(host: str) -> str:
+    """Format the reason for refusing a host name.
+
+    It names the option, because clients show the reason but not always the advice.
+    """
+    name = found["name"] if (found := _HOST_HEADER_PATTERN.fullmatch(host)) and found["name"] else "NAME"
     name = name if re.fullmatch(r"[\w.-]{1,253}", name, re.ASCII) else "NAME"
     return (
         f"this node does not answer to the name {name}; whoever runs it can admit the name with "
@@ -37,7 +45,7 @@ def why_refused(host: str) -> str:
 
 
 @lru_cache(maxsize=64)
-def _is_address(name: str) -> bool:
+def _is_ip_address(name: str) -> bool:
     try:
         ip_address(name)
     except ValueError:

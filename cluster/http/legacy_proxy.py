@@ -1,14 +1,14 @@
-"""``swoosh shim``: a reverse proxy for callers that can be neither changed nor given a middleware.
+"""Implements ``swoosh shim``, a reverse proxy for callers that can be neither changed nor given a middleware.
 
-It does for them what swoosh/client/shim.py does inside a program: it adds what a POST lacks, and sends it again, to any
-node, until one can answer or time runs out. Everything else is streamed unchanged, with the headers that HTTP requires
-of a proxy (RFC 9110 §7.6).
+It does for them what swoosh/client/shim.py does inside a program. It adds the missing fields to a POST, and retries it
+on any node until one can answer or time runs out. Everything else is streamed unchanged, with the headers that HTTP
+requires of a proxy (RFC 9110 §7.6).
 
 A proposal names the state it is based on. So its hash serves as an idempotency key that survives the caller's own
-retries and a restart of this proxy. A request on WHOOSH's routes names no state: the same claim may be a repeat, or a
+retries and a restart of this proxy. A request on WHOOSH's routes names no state: the same claim may be a retry, or a
 new request after an election. Only a node can tell the two apart, so the node creates the key for these.
 
-The proxy must not follow redirects, cache, or judge requests. It answers by itself only if no node did. It keeps no
+The proxy must not follow redirects, cache, or evaluate requests. It responds by itself only if no node did. It keeps no
 data, so it may be killed at any moment, and any number of proxies may run.
 """
 
@@ -23,56 +23,56 @@ import structlog
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.connections import listening
-from cluster.http.request import whole_body
+from cluster.http.connections import serve_app_on_port
+from cluster.http.request import read_limited_body
 from cluster.runtime.clock import Clock
-from cluster.runtime.process import stop_signal
+from cluster.runtime.process import catch_stop_signals
 from swoosh import limits
-from swoosh.client.additions import Amended, Call
+from swoosh.client.additions import AmendedRequest, OriginalRequest
 from swoosh.client.retry import Policy
-from swoosh.client.shim import OutcomeUnknown, Shim, prefer, window_at
-from swoosh.client.transport import Lost, NotSent, Upstream, cause
+from swoosh.client.shim import OutcomeUnknown, Shim, build_prefer_header, fetch_current_window
+from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, describe_request_error
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, not_admitted, unknown
+from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
 
-HEALTH = "/shim/health"
-BODY_SECONDS = 10.0
-IDLE_SECONDS = 30.0
-SHUTDOWN_SECONDS = 15.0
-"""How long requests may take to finish after a stop signal, so that callers learn their outcomes."""
-NAME = "swoosh-shim"
-_HOP_BY_HOP = frozenset(
+SHIM_HEALTH_PATH = "/shim/health"
+BODY_TIMEOUT_SECONDS = 10.0
+IDLE_TIMEOUT_SECONDS = 30.0
+SHUTDOWN_GRACE_SECONDS = 15.0
+"""Requests may take this long to finish after a stop signal, so that callers learn their outcomes."""
+VIA_HEADER_NAME = "swoosh-shim"
+_HOP_BY_HOP_HEADERS = frozenset(
     {
         *("connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"),
         *("proxy-authenticate", "proxy-authorization", "expect"),
     }
 )
-_OF_THE_NODE = frozenset({500, 502, 503, 504})
-"""Status codes that may be specific to one endpoint, so another is worth a try."""
+_FAILOVER_STATUSES = frozenset({500, 502, 503, 504})
+"""These status codes may be specific to one endpoint, so another endpoint is worth trying."""
 
 _log = structlog.get_logger(__name__)
 
-Pairs = list[tuple[str, str]]
+HeaderPairs = list[tuple[str, str]]
 
 
-class Proxy:
-    """Forwards requests to the endpoints, starting with the one that answered last.
+class ShimProxy:
+    """Forwards requests to the endpoints, starting with the one that responded last.
 
-    Needs a running loop. ``endpoints`` are base URLs of nodes or of a load balancer.
+    It needs a running event loop. ``endpoints`` are base URLs of nodes or of a load balancer.
     """
 
     def __init__(self, endpoints: Sequence[str], policy: Policy, clock: Clock) -> None:
         self._endpoints = [endpoint.rstrip("/") for endpoint in endpoints]
         self._shim = Shim([], policy=policy, keys_for_whoosh=False, endpoints_behind=len(endpoints), clock=clock)
         self._clock = clock
-        self._upstream = Upstream()
+        self._upstream = ProxyUpstream()
         self._seen: dict[str, tuple[float, str]] = {}
 
-    def app(self) -> web.Application:
-        """The web application."""
-        app = web.Application(middlewares=[_answered])
-        app.router.add_get(HEALTH, self._get_health)
-        app.router.add_route("*", "/{path:.*}", self._handle)
+    def build_app(self) -> web.Application:
+        """Build the proxy's web application."""
+        app = web.Application(middlewares=[_convert_errors_to_responses])
+        app.router.add_get(SHIM_HEALTH_PATH, self._get_health)
+        app.router.add_route("*", "/{path:.*}", self._proxy_request)
         return app
 
     async def close(self) -> None:
@@ -82,49 +82,59 @@ class Proxy:
     # --- requests -----------------------------------------------------------------------------------------------------
 
     async def _get_health(self, _: web.Request) -> web.Response:
-        """Always 200 while the proxy runs, with the last result of each endpoint."""
+        """Respond with the last result of each endpoint. The status is always 200 while the proxy runs."""
         now = self._clock.monotonic()
         found: list[dict[str, Any]] = []
         for endpoint in sorted(self._endpoints):
             at, last = self._seen.get(endpoint, (None, None))
             found.append({"url": endpoint, "last": last, "ago_s": None if at is None else round(now - at, 3)})
-        return responses.ok({"status": "serving", "endpoints": found})
+        return responses.build_ok_response({"status": "serving", "endpoints": found})
 
-    async def _handle(self, request: web.Request) -> web.StreamResponse:
-        if _is_endless(request):
+    async def _proxy_request(self, request: web.Request) -> web.StreamResponse:
+        if _is_streaming_request(request):
             reason = "the shim does not forward event streams or WebSockets: connect to a node or a load balancer"
-            return responses.refuse(Code.NOT_IMPLEMENTED, reason)
-        headers, body = forwarded(request.headers.items(), request.remote or ""), await self._body(request)
+            return responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason)
+        headers, body = (
+            build_forwarded_headers(request.headers.items(), request.remote or ""),
+            await self._read_request_body(request),
+        )
         try:
             if request.method == "POST":
                 answer = await self._send_post(request, headers, body)
             else:
-                answer = await self._send_other(request, headers, body)
-        except NotSent as error:
-            return responses.respond(not_admitted(Code.NO_LEADER, f"no endpoint could be reached: {error}"))
-        except (Lost, OutcomeUnknown) as error:
-            return responses.respond(unknown(str(error)))
-        return await pass_on(request, answer)
+                answer = await self._send_non_post(request, headers, body)
+        except RequestNotSent as error:
+            return responses.build_outcome_response(
+                build_not_admitted(Code.NO_LEADER, f"no endpoint could be reached: {error}")
+            )
+        except (ResponseLost, OutcomeUnknown) as error:
+            return responses.build_outcome_response(build_unknown_outcome(str(error)))
+        return await relay_response(request, answer)
 
-    async def _send_post(self, request: web.Request, headers: Pairs, body: bytes) -> aiohttp.ClientResponse:
+    async def _send_post(self, request: web.Request, headers: HeaderPairs, body: bytes) -> aiohttp.ClientResponse:
         """Send a POST with the missing fields added, repeating it until a node can answer."""
 
-        async def send(amended: Amended, seconds: float) -> aiohttp.ClientResponse:
-            wish = prefer(request.headers, seconds)
-            return await self._open(request, [*headers, *amended.headers.items(), *wish.items()], amended.body)
+        async def send(amended: AmendedRequest, seconds: float) -> aiohttp.ClientResponse:
+            wish = build_prefer_header(request.headers, seconds)
+            return await self._send_to_first_endpoint(
+                request, [*headers, *amended.headers.items(), *wish.items()], amended.body
+            )
 
         async def ask_window() -> str:
-            return await window_at(self._upstream.session, self._endpoints[0], request.headers)
+            return await fetch_current_window(self._upstream.session, self._endpoints[0], request.headers)
 
-        call = Call(request.path, request.headers, body)
+        call = OriginalRequest(request.path, request.headers, body)
         return await self._shim.carry(call, send, ask_window)
 
-    async def _send_other(self, request: web.Request, headers: Pairs, body: bytes) -> aiohttp.ClientResponse:
-        """Send any other request. A read tries each endpoint in turn without waiting; the rest is sent once."""
-        for left in reversed(range(len(self._endpoints) if request.method in responses.READS else 1)):
+    async def _send_non_post(self, request: web.Request, headers: HeaderPairs, body: bytes) -> aiohttp.ClientResponse:
+        """Send a request that is not a POST.
+
+        Try each endpoint in turn for a read, without waiting, and send other methods once.
+        """
+        for left in reversed(range(len(self._endpoints) if request.method in responses.READ_METHODS else 1)):
             try:
-                answer = await self._open(request, headers, body)
-            except (NotSent, Lost):
+                answer = await self._send_to_first_endpoint(request, headers, body)
+            except (RequestNotSent, ResponseLost):
                 if not left:
                     raise
                 continue
@@ -133,81 +143,87 @@ class Proxy:
             answer.release()
         raise AssertionError("the last endpoint answers or raises")
 
-    async def _open(self, request: web.Request, headers: Pairs, body: bytes) -> aiohttp.ClientResponse:
+    async def _send_to_first_endpoint(
+        self, request: web.Request, headers: HeaderPairs, body: bytes
+    ) -> aiohttp.ClientResponse:
         """Send the request once to the first endpoint. An endpoint that fails moves to the end of the list."""
         endpoint = self._endpoints[0]
         try:
             answer = await self._upstream.open(
-                request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=IDLE_SECONDS
+                request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=IDLE_TIMEOUT_SECONDS
             )
         except BaseException as error:
-            self._note(endpoint, str(error) or type(error).__name__, failed=True)
+            self._record_endpoint_result(endpoint, str(error) or type(error).__name__, failed=True)
             raise
-        self._note(endpoint, str(answer.status), failed=answer.status in _OF_THE_NODE)
+        self._record_endpoint_result(endpoint, str(answer.status), failed=answer.status in _FAILOVER_STATUSES)
         return answer
 
-    def _note(self, endpoint: str, what: str, *, failed: bool) -> None:
+    def _record_endpoint_result(self, endpoint: str, what: str, *, failed: bool) -> None:
         self._seen[endpoint] = (self._clock.monotonic(), what)
         if failed:
             _log.info("an endpoint failed", endpoint=endpoint, reason=what)
             if self._endpoints[0] == endpoint:
                 self._endpoints.append(self._endpoints.pop(0))
 
-    async def _body(self, request: web.Request) -> bytes:
-        """Read the whole body, with the limits that a node has.
+    async def _read_request_body(self, request: web.Request) -> bytes:
+        """Read the whole body, with the same limits as a node.
 
         Raises:
-            Malformed: TOO_LARGE or TOO_SLOW.
+            Malformed: The body is too large (TOO_LARGE) or too slow (TOO_SLOW).
         """
         is_long = request.path == "/transitions" or request.path.startswith("/webhooks/")
         largest = limits.BATCH_BODY_BYTES_MAX if is_long else limits.BODY_BYTES_MAX
-        return await whole_body(request, largest, self._clock, BODY_SECONDS)
+        return await read_limited_body(request, largest, self._clock, BODY_TIMEOUT_SECONDS)
 
 
 @web.middleware
-async def _answered(request: web.Request, handler: Callable[..., Any]) -> web.StreamResponse:
+async def _convert_errors_to_responses(request: web.Request, handler: Callable[..., Any]) -> web.StreamResponse:
     """Turn every error into a response in SWOOSH's format."""
     try:
         found: web.StreamResponse = await handler(request)
     except Malformed as error:
-        return responses.refuse(error.code, error.reason)
+        return responses.build_refusal_response(error.code, error.reason)
     except web.HTTPException:
         raise
     except Exception:
         _log.exception("handler raised", method=request.method)
-        return responses.internal(request)
+        return responses.build_internal_error_response(request)
     return found
 
 
 # --- what a proxy passes on -------------------------------------------------------------------------------------------
 
 
-def forwarded(headers: Iterable[tuple[str, str]], caller: str) -> Pairs:
-    """The headers to forward: without those of this connection, but with the caller's address."""
-    kept = [(name, text) for name, text in end_to_end(headers) if name.lower() not in ("host", "content-length")]
+def build_forwarded_headers(headers: Iterable[tuple[str, str]], caller: str) -> HeaderPairs:
+    """Return the headers to forward. Remove those that concern only this connection, and add the caller's address."""
+    kept = [
+        (name, text)
+        for name, text in remove_hop_by_hop_headers(headers)
+        if name.lower() not in ("host", "content-length")
+    ]
     before = [text for name, text in kept if name.lower() == "x-forwarded-for"]
     kept = [(name, text) for name, text in kept if name.lower() != "x-forwarded-for"]
-    return [*kept, ("X-Forwarded-For", ", ".join([*before, caller])), ("Via", f"1.1 {NAME}")]
+    return [*kept, ("X-Forwarded-For", ", ".join([*before, caller])), ("Via", f"1.1 {VIA_HEADER_NAME}")]
 
 
-def end_to_end(headers: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+def remove_hop_by_hop_headers(headers: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
     """Remove the headers that concern only one connection: those HTTP defines, and those listed in `Connection`."""
     pairs = list(headers)
     listed = ",".join(text for name, text in pairs if name.lower() == "connection")
-    of_this_one = _HOP_BY_HOP | {name.strip().lower() for name in listed.split(",")}
+    of_this_one = _HOP_BY_HOP_HEADERS | {name.strip().lower() for name in listed.split(",")}
     return ((name, text) for name, text in pairs if name.lower() not in of_this_one)
 
 
-def _is_endless(request: web.Request) -> bool:
-    """Whether the request asks for an endless stream."""
+def _is_streaming_request(request: web.Request) -> bool:
+    """Return whether the request asks for an event stream or a WebSocket."""
     wants_events = "text/event-stream" in request.headers.get("Accept", "")
     opens = request.headers.get("Upgrade", "").lower() == "websocket"  # Java's client offers h2c with each request
     return opens or wants_events or request.path == "/watch"
 
 
-async def pass_on(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
-    """Pass the answer on to the caller: whole if the proxy has read it, else in pieces."""
-    headers = list(end_to_end(answer.headers.items()))
+async def relay_response(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
+    """Send the upstream response to the caller. Send it whole if the proxy has read it, and stream it otherwise."""
+    headers = list(remove_hop_by_hop_headers(answer.headers.items()))
     if request.method == "POST" and answer.status >= HTTPStatus.BAD_REQUEST:
         body = await answer.read()
         headers = [(name, text) for name, text in headers if name.lower() != "content-length"]
@@ -220,7 +236,7 @@ async def pass_on(request: web.Request, answer: aiohttp.ClientResponse) -> web.S
         await response.write_eof()
     except (aiohttp.ClientError, TimeoutError) as error:
         # Abort the connection, so that a partial answer does not look complete.
-        _log.info("an answer broke off", reason=cause(error) or type(error).__name__)
+        _log.info("an answer broke off", reason=describe_request_error(error) or type(error).__name__)
         if request.transport is not None:
             request.transport.abort()
     finally:
@@ -231,18 +247,20 @@ async def pass_on(request: web.Request, answer: aiohttp.ClientResponse) -> web.S
 # --- as a process -----------------------------------------------------------------------------------------------------
 
 
-async def serve(
+async def run_shim_proxy(
     host: str, port: int, endpoints: Sequence[str], policy: Policy, clock: Clock, say: Callable[[str], None]
 ) -> None:
-    """Serve until SIGTERM or SIGINT.
+    """Run the proxy until SIGTERM or SIGINT.
 
     Raises:
-        OSError: the address cannot be bound.
+        OSError: The address cannot be bound.
     """
-    proxy = Proxy(endpoints, policy, clock)
-    stopped = stop_signal()
+    proxy = ShimProxy(endpoints, policy, clock)
+    stopped = catch_stop_signals()
     try:
-        async with listening(proxy.app(), host or None, port, shutdown_seconds=SHUTDOWN_SECONDS, auto_decompress=False):
+        async with serve_app_on_port(
+            proxy.build_app(), host or None, port, shutdown_seconds=SHUTDOWN_GRACE_SECONDS, auto_decompress=False
+        ):
             say(f"listening on {host}:{port}, before {', '.join(endpoints)}")
             await stopped
     finally:

@@ -1,7 +1,7 @@
-"""`GET /members`: whether the cluster is well, and every member as it reports itself.
+"""Serves `GET /members`, which shows whether the cluster is healthy, and each member's report about itself.
 
-A node alone knows little about its peers, so it asks each of them over the port for members. It asks at most once in
-`FRESH_SECONDS`, however many callers there are, and never when nobody calls.
+A node alone knows little about its peers, so it asks each of them over the peer port. It asks at most once in
+`CACHE_TTL_SECONDS`, however many callers there are, and never when nobody calls.
 """
 
 from __future__ import annotations
@@ -18,33 +18,36 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import health, responses
-from cluster.http.request import METRICS, NODE, READ_THROTTLE
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
+from cluster.http.request import METRICS_APP_KEY, NODE_APP_KEY, READ_THROTTLE
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node import election_log
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.election_log import Election
 from cluster.node.node import Node
-from cluster.runtime.clock import within
-from cluster.security.certificates import Trust
+from cluster.runtime.clock import run_with_timeout
+from cluster.security.certificates import TrustedAuthorities
 
 routes = web.RouteTableDef()
 
-FRESH_SECONDS = 1.5
-ANSWER_SECONDS = 1.0
-LOG_SECONDS = 5.0
+CACHE_TTL_SECONDS = 1.5
+PEER_TIMEOUT_SECONDS = 1.0
+UNREACHABLE_LOG_INTERVAL_SECONDS = 5.0
 
-EMPTY_MAP = b"\x80"
-"""An empty map in msgpack."""
+EMPTY_MSGPACK_MAP = b"\x80"
+"""These bytes encode an empty map in msgpack."""
 
 T = TypeVar("T")
-A = TypeVar("A")
+ResponseT = TypeVar("ResponseT")
 _log = structlog.get_logger(__name__)
 
 
-class Report(msgspec.Struct, frozen=True):
-    """What a member reports about itself. Certificates end in seconds since 1970. `plugin_data` is what a plugin
-    sends to the same plugin on the other members."""
+class MemberReport(msgspec.Struct, frozen=True):
+    """Holds a member's report about itself.
+
+    Expiry times of certificates are in seconds since 1970. A plugin uses `plugin_data` to send data to the same plugin
+    on the other members.
+    """
 
     role: str
     term: int
@@ -54,18 +57,21 @@ class Report(msgspec.Struct, frozen=True):
     certificate_until: int | None = None
     version: str = ""
     trouble: str | None = None
-    plugin_data: msgspec.Raw = msgspec.field(default=msgspec.Raw(EMPTY_MAP), name="calls")
+    plugin_data: msgspec.Raw = msgspec.field(default=msgspec.Raw(EMPTY_MSGPACK_MAP), name="calls")
     caller_certificate_until: int | None = None
     elections: tuple[Election, ...] = ()
-    trust: Trust | None = None
+    trust: TrustedAuthorities | None = None
     cleanup: CleanupProgress | None = None
 
 
-REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
+MEMBER_REPORT_CALL = PeerCall[str, MemberReport]("/peer/report", None, Decoder(MemberReport))
 
 
-class Cached(Generic[T]):
-    """A value that many requests need. It is computed again after `FRESH_SECONDS`, or when the leader changes."""
+class CachedValue(Generic[T]):
+    """Caches a value that many requests need.
+
+    It is computed again after `CACHE_TTL_SECONDS`, or when the leader changes.
+    """
 
     def __init__(self, node: Node, find: Callable[[], Coroutine[Any, Any, T]]) -> None:
         self._node, self._find = node, find
@@ -74,33 +80,38 @@ class Cached(Generic[T]):
         self._leader: str | None = None
 
     async def get(self) -> T:
-        """The cached value, computed first if it is too old."""
+        """Return the cached value. Compute it first if it is too old."""
         now, leader = self._node.clock.monotonic(), self._node.raft.leader
-        if self._found is None or now - self._found_at >= FRESH_SECONDS or leader != self._leader:
+        if self._found is None or now - self._found_at >= CACHE_TTL_SECONDS or leader != self._leader:
             self._found_at, self._leader, self._found = now, leader, asyncio.ensure_future(self._find())
         return await asyncio.shield(self._found)
 
 
 class MemberReports:
-    """The newest report of every member that answers.
+    """Collects the newest report of every member that responds.
 
     Args:
-        peers: None if this node cannot ask other members, as in tests.
+        peers: It is None if this node cannot ask other members, as in tests.
     """
 
-    def __init__(self, node: Node, peers: Peers | None = None) -> None:
+    def __init__(self, node: Node, peers: PeerConnections | None = None) -> None:
         self._node, self._peers = node, peers
-        self._reports = Cached(node, self._ask_all)
+        self._reports = CachedValue(node, self._ask_all_for_reports)
         self.faults: dict[str, str] = {}
         """Why there is no report of a member."""
-        self.plugin_data: Callable[[], bytes] = lambda: EMPTY_MAP
+        self.plugin_data: Callable[[], bytes] = lambda: EMPTY_MSGPACK_MAP
         """Returns the `plugin_data` of this node's report."""
 
-    def own(self) -> Report:
-        """This node's report."""
+    def build_own_report(self) -> MemberReport:
+        """Build this node's report about itself."""
         node, cleanup = self._node, self._node.cleanup.progress
-        troubles = (node.health.reason, *_differences(node), *_troubles_outside(node), cleanup.problem)
-        return Report(
+        problems = (
+            node.health.reason,
+            *_describe_differing_settings(node),
+            *_describe_provider_problems(node),
+            cleanup.problem,
+        )
+        return MemberReport(
             role=node.raft.role.name.lower(),
             term=node.raft.term,
             commit_index=node.raft.commit_index,
@@ -108,23 +119,25 @@ class MemberReports:
             cluster_hash=node.machine.cluster_hash if node.health.caught_up else None,
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
-            trouble="; ".join(filter(None, troubles)) or None,
+            trouble="; ".join(filter(None, problems)) or None,
             plugin_data=msgspec.Raw(self.plugin_data()),
-            caller_certificate_until=health.caller_certificate_until(node),
+            caller_certificate_until=health.get_caller_certificate_expiry(node),
             elections=tuple(node.elections.elections),
             trust=None if node.certificate is None else node.certificate.trust,
             cleanup=cleanup,
         )
 
-    async def reports(self) -> dict[str, Report]:
-        """The reports by member id, at most `FRESH_SECONDS` old and no older than the present leadership. Members that
-        do not answer are missing."""
+    async def fetch_reports(self) -> dict[str, MemberReport]:
+        """Return the reports by member id, leaving out members that do not respond.
+
+        The reports are at most `CACHE_TTL_SECONDS` old, and no older than the current leadership.
+        """
         return await self._reports.get()
 
-    async def others(self, call: PeerCall[str, A], question: str = "") -> list[A]:
-        """What the other members answer. Those that do not answer are missing."""
+    async def ask_other_members(self, call: PeerCall[str, ResponseT], question: str = "") -> list[ResponseT]:
+        """Send a call to the other reachable members, and return the responses that arrive."""
         peers = [peer.id for peer in self._node.raft.peers() if peer.reachable]
-        answers = await asyncio.gather(*(self._ask(peer, call, question) for peer in peers))
+        answers = await asyncio.gather(*(self._ask_member(peer, call, question) for peer in peers))
         return [answer for found, _ in answers for answer in found]
 
     async def run(self) -> None:
@@ -132,84 +145,101 @@ class MemberReports:
         the other would not see a reason without asking."""
         logged: dict[str, str] = {}
         while True:
-            await self._node.clock.sleep(LOG_SECONDS)
+            await self._node.clock.sleep(UNREACHABLE_LOG_INTERVAL_SECONDS)
             if self._node.greetings.is_removed:  # the members answer it no more
                 continue
             if not all(peer.reachable for peer in self._node.raft.peers()):
-                await self.reports()
+                await self.fetch_reports()
             elif logged:
                 self.faults = {}
             for peer in sorted(peer for peer, reason in self.faults.items() if logged.get(peer) != reason):
                 _log.warning("member away", peer=peer, reason=self.faults[peer])
             logged = dict(self.faults)
 
-    async def _ask_all(self) -> dict[str, Report]:
+    async def _ask_all_for_reports(self) -> dict[str, MemberReport]:
         peers = [peer.id for peer in self._node.raft.peers()]
-        answers = dict(zip(peers, await asyncio.gather(*(self._ask(peer, REPORT) for peer in peers)), strict=True))
+        answers = dict(
+            zip(
+                peers,
+                await asyncio.gather(*(self._ask_member(peer, MEMBER_REPORT_CALL) for peer in peers)),
+                strict=True,
+            )
+        )
         self.faults = {peer: fault for peer, (_, fault) in answers.items() if fault}
         found = {peer: report for peer, (reports, _) in answers.items() for report in reports}
-        return found | {self._node.config.node_id: self.own()}
+        return found | {self._node.config.node_id: self.build_own_report()}
 
-    async def _ask(self, peer: str, call: PeerCall[str, A], question: str = "") -> tuple[list[A], str]:
-        """A member's answer, or why there is none."""
+    async def _ask_member(
+        self, peer: str, call: PeerCall[str, ResponseT], question: str = ""
+    ) -> tuple[list[ResponseT], str]:
+        """Send a call to one member. Return its response in a list, or an empty list and the reason why there is
+        none.
+        """
         if self._peers is None:
             return [], "was not asked"
         try:
-            return [await within(self._node.clock, ANSWER_SECONDS, call.ask(self._peers, peer, question))], ""
+            return [
+                await run_with_timeout(
+                    self._node.clock, PEER_TIMEOUT_SECONDS, call.send_to_peer(self._peers, peer, question)
+                )
+            ], ""
         except TimeoutError:
             return [], "does not answer: it is frozen or cut off"
-        except Misunderstood:
+        except IncompatiblePeerError:
             return [], "runs an older version without reports"
-        except Unreachable as error:
+        except UnreachableError as error:
             return [], f"cannot be reached: {error}"
 
 
-def _differences(node: Node) -> Iterator[str]:
-    """The settings that differ from those of other members. They do not make a node `degraded`: settings are changed
-    node by node, and a script that does so waits for each node to be healthy."""
+def _describe_differing_settings(node: Node) -> Iterator[str]:
+    """Yield a message for each setting that differs from other members.
+
+    Such a difference does not make a node `degraded`, because settings are changed node by node, and a script that does
+    so waits for each node to be healthy.
+    """
     for setting, others in node.peer_checks.differing_settings().items():
         yield f"{setting} differs from {' and '.join(others)}"
 
 
-def _troubles_outside(node: Node) -> Iterator[str]:
-    """What is wrong with each outside system, while this node leads."""
-    if health.leads(node):
-        yield from (f"{name}: {trouble}" for name, trouble in health.troubles_of(node).items() if trouble)
+def _describe_provider_problems(node: Node) -> Iterator[str]:
+    """Yield the problem of each outside system, if this node is the leader."""
+    if health.is_leader(node):
+        yield from (f"{name}: {problem}" for name, problem in health.get_provider_problems(node).items() if problem)
 
 
 MEMBER_REPORTS = web.AppKey("member_reports", MemberReports)
 
 
-async def report_here(request: web.Request, peer: str, question: str) -> Report:
-    """This node's report, for another member."""
-    return request.app[MEMBER_REPORTS].own()
+async def serve_own_report(request: web.Request, peer: str, question: str) -> MemberReport:
+    """Return this node's report to another member."""
+    return request.app[MEMBER_REPORTS].build_own_report()
 
 
 @routes.get("/members")
 async def get_members(request: web.Request) -> web.Response:
-    """The verdict on the cluster as this node sees it, and its members."""
+    """Respond with the cluster's status as this node sees it, and with its members."""
     await request.app[READ_THROTTLE].wait()
-    return responses.ok(await document(request.app))
+    return responses.build_ok_response(await build_members_body(request.app))
 
 
-MEMBERS_EVENT: web.AppKey[Cached[bytes]] = web.AppKey("members_event")
-"""The answer to `GET /members` as an event for all open pages."""
+MEMBERS_EVENT: web.AppKey[CachedValue[bytes]] = web.AppKey("members_event")
+"""Caches the body of `GET /members` as one event for all open pages."""
 
 
-async def event(app: web.Application) -> bytes:
-    """Encode the answer to `GET /members` as a server-sent event."""
-    return b"event: members\ndata: %b\n\n" % msgspec.json.encode(await document(app))
+async def encode_members_event(app: web.Application) -> bytes:
+    """Encode the body of `GET /members` as a server-sent event."""
+    return b"event: members\ndata: %b\n\n" % msgspec.json.encode(await build_members_body(app))
 
 
-async def document(app: web.Application) -> dict[str, Any]:
-    """The body of `GET /members`."""
-    node, member_reports = app[NODE], app[MEMBER_REPORTS]
-    reports = await member_reports.reports()
-    quorum = health.quorum_of(node)
-    status = health.status_of(node, quorum)
+async def build_members_body(app: web.Application) -> dict[str, Any]:
+    """Build the body of `GET /members`."""
+    node, member_reports = app[NODE_APP_KEY], app[MEMBER_REPORTS]
+    reports = await member_reports.fetch_reports()
+    quorum = health.compute_quorum_status(node)
+    status = health.compute_health_status(node, quorum)
     return {
         "status": status,
-        "summary": summary(node, status, quorum.faults_left),
+        "summary": format_cluster_summary(node, status, quorum.faults_left),
         "faults_left": quorum.faults_left,
         "node": node.config.node_id,
         "leader": node.raft.leader,
@@ -217,26 +247,29 @@ async def document(app: web.Application) -> dict[str, Any]:
         "elections": election_log.merge_elections(
             election for report in reports.values() for election in report.elections
         ),
-        "license": _license(node),
+        "license": _describe_license(node),
         "index": node.machine.position.index,
         "cluster_id": node.machine.cluster_id,
         "insecure": node.insecure,
-        "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
+        "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS_APP_KEY].traffic)},
         **node.checkpoints.build_status(),
         "member_change": node.member_change.build_status(),
         "removed": node.greetings.is_removed,
-        "members": rows(node, reports, member_reports.faults),
+        "members": build_member_rows(node, reports, member_reports.faults),
     }
 
 
-def _license(node: Node) -> dict[str, Any] | None:
-    """An authority issues short licenses and renews them, so their near end is no cause for a warning."""
-    license = node.license.document()
+def _describe_license(node: Node) -> dict[str, Any] | None:
+    """Return the license with the field `is_renewed`.
+
+    An authority issues short licenses and renews them, so their near expiry needs no warning.
+    """
+    license = node.license.describe_license()
     return license and {**license, "is_renewed": bool(node.config.file.kaching.url)}
 
 
-def summary(node: Node, status: str, faults_left: int) -> str:
-    """One line for people: what is wrong and what follows from it, or that all is well."""
+def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
+    """Say in one line that the cluster is healthy, or name its problem and the consequence."""
     away = [peer.id for peer in node.raft.peers() if not peer.reachable]
     missing = f"{' and '.join(away)} cannot be reached" if away else ""
     if status == "diverged":
@@ -254,19 +287,24 @@ def summary(node: Node, status: str, faults_left: int) -> str:
         return f"The nodes differ in {', '.join(settings)}; {node.raft.leader} leads, {spare}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
-    trouble = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
-    return f"{trouble}; {node.raft.leader} leads, {spare}"
+    problem = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
+    return f"{problem}; {node.raft.leader} leads, {spare}"
 
 
-def rows(node: Node, reports: Mapping[str, Report], faults: Mapping[str, str]) -> list[dict[str, Any]]:
-    """Every member, sorted by id. Without a report, only what this node sees of it is known, and why it has none."""
+def build_member_rows(
+    node: Node, reports: Mapping[str, MemberReport], faults: Mapping[str, str]
+) -> list[dict[str, Any]]:
+    """Build a row for every member, sorted by id.
+
+    For a member without a report, show this node's view of it and why the report is missing.
+    """
     seen = {peer.id: peer for peer in node.raft.peers()}
     newest = max(report.commit_index for report in reports.values())
-    same = agreement(reports)
+    same = compare_member_hashes(reports)
     found = []
     for member in sorted({*seen, *reports}):
         report = reports.get(member)
-        known = msgspec.structs.asdict(report or Report("unknown", 0, 0, 0))
+        known = msgspec.structs.asdict(report or MemberReport("unknown", 0, 0, 0))
         del known["plugin_data"], known["elections"]
         found.append(
             {
@@ -275,27 +313,32 @@ def rows(node: Node, reports: Mapping[str, Report], faults: Mapping[str, str]) -
                 "lag": None if report is None else max(0, newest - report.applied_index),
                 "agrees": same.get(member),
                 **known,
-                "trouble": faults.get(member) if report is None else trouble(report),
+                "trouble": faults.get(member) if report is None else describe_member_problems(report),
             }
         )
     return found
 
 
-def trouble(report: Report) -> str | None:
-    """What is wrong with a member, by its own report and compared with this node."""
+def describe_member_problems(report: MemberReport) -> str | None:
+    """Describe the problems that a member reports, and its version if that differs from this node's.
+
+    Return None if there are none.
+    """
     other = f"runs {report.version}, not {health.VERSION}" if report.version not in ("", health.VERSION) else None
     return "; ".join(filter(None, (report.trouble, other))) or None
 
 
-def agreement(reports: Mapping[str, Report]) -> dict[str, bool]:
-    """Whether each member has the state that most members at the same index have. A member that is alone at its index
-    is left out."""
+def compare_member_hashes(reports: Mapping[str, MemberReport]) -> dict[str, bool]:
+    """Say for each member whether its state hash matches that of most members at the same index.
+
+    Leave out a member that is alone at its index.
+    """
     verified = {member: report for member, report in reports.items() if report.cluster_hash}
-    held: defaultdict[int, Counter[str | None]] = defaultdict(Counter)
+    hash_counts: defaultdict[int, Counter[str | None]] = defaultdict(Counter)
     for report in verified.values():
-        held[report.applied_index][report.cluster_hash] += 1
+        hash_counts[report.applied_index][report.cluster_hash] += 1
     return {
-        member: 2 * held[report.applied_index][report.cluster_hash] > held[report.applied_index].total()
+        member: 2 * hash_counts[report.applied_index][report.cluster_hash] > hash_counts[report.applied_index].total()
         for member, report in verified.items()
-        if held[report.applied_index].total() > 1
+        if hash_counts[report.applied_index].total() > 1
     }

@@ -1,8 +1,8 @@
-"""What holds for every request to the public port: the checks before its handler, and the headers of its response.
+"""Runs the checks before the handler of every request to the public port, and adds the headers of its response.
 
-Every error in a handler becomes a response here. An exception other than the expected ones is a bug: it is logged with
-its traceback, and the caller learns that the outcome is unknown. All checks are in one middleware because each layer
-costs time on every request. The fast path calls the same middleware.
+Every error in a handler becomes a response here. An unexpected exception is a bug. It is logged with its traceback, and
+the caller learns that the outcome is unknown. All checks are in one middleware because each layer costs time on every
+request. The fast path calls the same middleware.
 """
 
 from __future__ import annotations
@@ -15,29 +15,42 @@ from aiohttp import web
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.rate import charge, client_address, delay_refusals
-from cluster.http.request import METRICS, NODE, PASSED_ON, Handler, context_of, head_of
-from cluster.http.short_waits import SHORT_SECONDS, SHORT_WAITS
+from cluster.http.rate import charge_client_address, delay_refusals, get_client_address
+from cluster.http.request import (
+    IS_PROXIED_REQUEST_KEY,
+    METRICS_APP_KEY,
+    NODE_APP_KEY,
+    Handler,
+    get_committed_project,
+    get_request_context,
+)
+from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.security.bearer_tokens import token_in
+from cluster.security.bearer_tokens import extract_bearer_token
 from swoosh import retry_hints
-from swoosh.errors import Corrupt, Malformed
+from swoosh.errors import CorruptDataError, Malformed
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
 
-_WEBHOOKS = {f"/webhooks/{forge}" for forge in WEBHOOK_READERS}
-SERVED_COLD = frozenset({"/health", "/members", "/health/live", "/metrics", views.SESSION, *_WEBHOOKS, *page.PATHS})
-"""Served before the node has caught up; all other routes are refused until then. Forges send each event only once, so
-their webhooks are accepted and wait."""
-OPEN_TO_ALL = frozenset({"/health", "/metrics", *health.PROBES, *page.PATHS})
+_WEBHOOK_PATHS = {f"/webhooks/{forge}" for forge in WEBHOOK_READERS}
+PATHS_SERVED_BEFORE_CATCH_UP = frozenset(
+    {"/health", "/members", "/health/live", "/metrics", views.SESSION_PATH, *_WEBHOOK_PATHS, *page.PAGE_PATHS}
+)
+"""These routes are served before the node has caught up, and all others are refused until then.
+
+Forges send each event only once, so their webhooks are accepted and wait.
+"""
+PUBLIC_PATHS = frozenset({"/health", "/metrics", *health.PROBE_PATHS, *page.PAGE_PATHS})
 """These routes need no token, so monitors and load balancers can read them, and the page can ask for one. WHOOSH's
 routes check tokens themselves."""
-SIGNED = frozenset({"/transition", "/transitions", *_WEBHOOKS})
+SIGNED_BODY_PATHS = frozenset({"/transition", "/transitions", *_WEBHOOK_PATHS})
 """A body posted to these routes carries a signature, so it is accepted for any host name, such as that of a tunnel."""
-UNCHECKED: web.AppKey[tuple[str, ...]] = web.AppKey("unchecked")
-"""Path prefixes of plugins that check access themselves."""
-READ_ADVICE = "Send Authorization: Bearer and a read token of this node, or a valid service token or JWT with a role."
+UNCHECKED_PATH_PREFIXES: web.AppKey[tuple[str, ...]] = web.AppKey("unchecked")
+"""Holds the path prefixes of plugins that check access themselves."""
+READ_TOKEN_ADVICE = (
+    "Send Authorization: Bearer and a read token of this node, or a valid service token or JWT with a role."
+)
 
 _log = structlog.get_logger(__name__)
 
@@ -48,55 +61,63 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
     try:
         _check_host(request)
         if request.method == "OPTIONS":
-            access.answer_preflight(request)
+            access.answer_cors_preflight(request)
         _check_access(request)
-        if request.method == "POST" and context_of(request).wait < SHORT_SECONDS:
-            with request.app[SHORT_WAITS].counted(context_of(request)):
+        if request.method == "POST" and get_request_context(request).wait < SHORT_WAIT_THRESHOLD_SECONDS:
+            with request.app[SHORT_WAIT_LIMITER].limit_short_wait(get_request_context(request)):
                 response = await handler(request)
         else:
             response = await handler(request)
-    except responses.Ended as ended:
+    except responses.EarlyResponse as ended:
         if isinstance(ended.answer, web.Response):
             response = ended.answer
         else:
             await delay_refusals(request, [ended.answer])
-            response = transition.respond(request, ended.answer)
+            response = transition.build_early_response(request, ended.answer)
     except Malformed as error:
-        response = transition.respond(request, Refused(error.code, (error.reason,), context_of(request).project))
+        response = transition.build_early_response(
+            request, Refused(error.code, (error.reason,), get_request_context(request).project)
+        )
     except responses.RoutingError as error:
-        response = responses.routing(error, _path(request))
+        response = responses.build_routing_error_response(error, _redact_request_path(request))
     except Exception as error:
-        stop_if_fatal(error, _path(request))
+        stop_if_fatal(error, _redact_request_path(request))
         _log.exception("handler raised", method=request.method, path=request.path)
-        response = responses.internal(request)
-    if access.is_of_whoosh(request.path):
+        response = responses.build_internal_error_response(request)
+    if access.is_whoosh_path(request.path):
         _log_refusal(request, response)
     return response
 
 
 def _log_refusal(request: web.Request, response: web.StreamResponse) -> None:
-    """Log a refusal on one of WHOOSH's routes: callers without a key do not appear in `GET /rejections`.
+    """Log a refusal on one of WHOOSH's routes, because callers without a key do not appear in `GET /rejections`.
 
-    Answers that only ask a caller to wait are not logged, or it could fill the log with them.
+    Responses that only ask a caller to wait are not logged, or the caller could fill the log with them.
     """
-    if refusal := responses.loggable(response):
-        where = {"method": request.method, "path": _path(request), "address": client_address(request)}
+    if refusal := responses.extract_refusal_log_fields(response):
+        where = {
+            "method": request.method,
+            "path": _redact_request_path(request),
+            "address": get_client_address(request),
+        }
         _log.info("refused", **refusal, **where)
 
 
-def _path(request: web.Request) -> str:
-    """The path of a request, with secrets redacted."""
-    return request.app[NODE].secret_check.scanner.redact_text(request.path)
+def _redact_request_path(request: web.Request) -> str:
+    """Return the request's path with secrets redacted."""
+    return request.app[NODE_APP_KEY].secret_check.scanner.redact_text(request.path)
 
 
 def _check_host(request: web.Request) -> None:
     """Refuse a request for a host name that is not in `http.hosts`, unless it has a token or is signed."""
     host = request.headers.get("Host")
-    if hosts.is_foreign(host, request.app[NODE].config.hosts) and not has_token(request):
-        context_of(request).is_foreign = True
-        if request.method != "POST" or request.path not in SIGNED:
-            key_readers.explain(request)
-            raise access.Denied(Code.NOT_AUTHORISED, hosts.why_refused(host or ""), do=hosts.ADVICE)
+    if hosts.is_foreign_host(host, request.app[NODE_APP_KEY].config.hosts) and not has_valid_token(request):
+        get_request_context(request).is_foreign = True
+        if request.method != "POST" or request.path not in SIGNED_BODY_PATHS:
+            key_readers.raise_if_key_denied(request)
+            raise access.HttpAccessDenied(
+                Code.NOT_AUTHORISED, hosts.format_host_refusal(host or ""), do=hosts.HOST_REFUSAL_ADVICE
+            )
 
 
 def _check_access(request: web.Request) -> None:
@@ -104,72 +125,84 @@ def _check_access(request: web.Request) -> None:
     rate limit to proposals before their body is read.
     """
     app, path = request.app, request.path
-    node = app[NODE]
-    if path.startswith(app[UNCHECKED]):
+    node = app[NODE_APP_KEY]
+    if path.startswith(app[UNCHECKED_PATH_PREFIXES]):
         return
-    if not node.health.caught_up and path not in SERVED_COLD:
-        if path in health.PROBES:
-            raise responses.Ended(responses.probe(False, node.health.unready_reason or "cold"))
-        raise responses.Ended(responses.cold(node.health.unready_reasons))
-    parameters.check(request, lenient=path in OPEN_TO_ALL)
+    if not node.health.caught_up and path not in PATHS_SERVED_BEFORE_CATCH_UP:
+        if path in health.PROBE_PATHS:
+            raise responses.EarlyResponse(responses.build_probe_response(False, node.health.unready_reason or "cold"))
+        raise responses.EarlyResponse(responses.build_catching_up_response(node.health.unready_reasons))
+    parameters.check_query_parameters(request, lenient=path in PUBLIC_PATHS)
     if request.method == "POST":
-        charge(request, 1)
+        charge_client_address(request, 1)
     elif node.config.read_tokens and request.method in ("GET", "HEAD") and not _may_read(request):
-        key_readers.explain(request)
-        raise access.Denied(Code.UNSIGNED, _why_not_read(request), do=READ_ADVICE)
+        key_readers.raise_if_key_denied(request)
+        raise access.HttpAccessDenied(Code.UNSIGNED, _explain_read_denial(request), do=READ_TOKEN_ADVICE)
 
 
 def _may_read(request: web.Request) -> bool:
-    """Whether a node with read tokens allows a read: the route needs none or checks tokens itself, or one was sent."""
-    return request.path in OPEN_TO_ALL or access.is_of_whoosh(request.path) or has_token(request)
+    """Return whether a node with read tokens allows this read.
+
+    It does if the route needs no token or checks tokens itself, or if the request has a valid token.
+    """
+    return request.path in PUBLIC_PATHS or access.is_whoosh_path(request.path) or has_valid_token(request)
 
 
-def has_token(request: web.Request) -> bool:
-    """Whether a request has a read token, that of a key which may make it, or that of a caller with a role."""
-    offered = token_in(request.headers.get("Authorization", "")).encode(errors="replace")
-    for known in request.app[NODE].config.read_tokens:
+def has_valid_token(request: web.Request) -> bool:
+    """Return whether a request has a read token, the token of a key that may make the request, or the token of a
+    caller with a role.
+    """
+    offered = extract_bearer_token(request.headers.get("Authorization", "")).encode(errors="replace")
+    for known in request.app[NODE_APP_KEY].config.read_tokens:
         if hmac.compare_digest(offered, known.encode()):
             return True
-    return key_readers.admits(request) or access.holds_token(request)
+    return key_readers.admit_key_token(request) or access.has_valid_caller_token(request)
 
 
-def _why_not_read(request: web.Request) -> str:
-    if token_in(request.headers.get("Authorization", "")):
+def _explain_read_denial(request: web.Request) -> str:
+    if extract_bearer_token(request.headers.get("Authorization", "")):
         return "this node does not know the token that was sent"
     return "reads on this address need Authorization: Bearer and a read token"
 
 
 async def on_response_prepare(request: web.Request, response: web.StreamResponse) -> None:
     """Add SWOOSH's headers to a response, unless it comes from another system."""
-    if not request.get(PASSED_ON):
-        add_own_headers(request, response)
+    if not request.get(IS_PROXIED_REQUEST_KEY):
+        add_swoosh_headers(request, response)
 
 
-def add_own_headers(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the headers of every response: they name this node, the leader, the last applied entry and the project's
-    state hash. A refusal is counted, and its Retry-After follows the pressure of the tide."""
-    node, headers = request.app[NODE], response.headers
-    if not responses.succeeded(response.status) and (code := response.get(responses.CODE)):
-        request.app[METRICS].on_refusal(code)
+def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> None:
+    """Add the headers that name this node, the leader, the last applied entry and the project's state hash.
+
+    Count a refusal in the metrics, and scale its Retry-After by the tide's pressure.
+    """
+    node, headers = request.app[NODE_APP_KEY], response.headers
+    if not responses.is_ok_status(response.status) and (code := response.get(responses.REFUSAL_CODE_KEY)):
+        request.app[METRICS_APP_KEY].on_refusal(code)
         now_ms = node.clock.wall_us() // 1000
-        responses.apply_pressure(response, retry_hints.pressure_percent(node.machine.registry, now_ms))
-    if responses.STATE_HASH not in headers:
-        headers[responses.STATE_HASH] = _state_hash(request)
+        responses.scale_retry_after(response, retry_hints.compute_pressure_percent(node.machine.registry, now_ms))
+    if responses.STATE_HASH_HEADER not in headers:
+        headers[responses.STATE_HASH_HEADER] = _get_visible_state_hash(request)
     headers["Server"] = "SWOOSH"
     headers.setdefault("X-Swoosh-Node", node.config.node_id)
     headers.setdefault("X-Swoosh-Leader", node.raft.leader or "")
-    headers.setdefault(responses.INDEX, str(node.machine.position.index))
+    headers.setdefault(responses.INDEX_HEADER, str(node.machine.position.index))
     if node.health.stopping:
         response.force_close()  # so that the next request goes to another node
         headers["Connection"] = "close"
-    parameters.add_warning(request, response)
-    access.add_headers(request, response)
+    parameters.add_warning_header(request, response)
+    access.add_common_headers(request, response)
 
 
-def _state_hash(request: web.Request) -> str:
-    """The hash of the project that a request is about; empty if there is none, or the caller may not know it."""
+def _get_visible_state_hash(request: web.Request) -> str:
+    """Return the state hash of the request's project.
+
+    Return an empty string if there is no project, or the caller may not know the hash.
+    """
     try:
-        project = head_of(request.app[NODE], context_of(request).project or DEFAULT_PROJECT)
-    except Corrupt as error:
-        exits.fatal(ExitCode.DAMAGED, str(error), path=_path(request))
-    return "" if project is None or context_of(request).is_foreign else project.state_hash
+        project = get_committed_project(
+            request.app[NODE_APP_KEY], get_request_context(request).project or DEFAULT_PROJECT
+        )
+    except CorruptDataError as error:
+        exits.exit_fatally(ExitCode.DAMAGED, str(error), path=_redact_request_path(request))
+    return "" if project is None or get_request_context(request).is_foreign else project.state_hash

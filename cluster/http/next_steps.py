@@ -1,6 +1,7 @@
-"""`GET /next-steps`: where a project stands in the statechart, and what may happen next.
+"""Serves `GET /next-steps`, which shows a project's place in the statechart and the steps that may come next.
 
-As with `GET /windows`, time is judged by this node's clock, and by the leader's once a step is proposed.
+As with `GET /windows`, time conditions are evaluated with this node's clock. Once a step is proposed, the leader's
+clock counts.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from typing import Any
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.project_status import status_fields
-from cluster.http.request import NODE, project_read, provenance
+from cluster.http.project_status import build_status_fields
+from cluster.http.request import NODE_APP_KEY, build_read_provenance, read_requested_project
 from swoosh import wal
 from swoosh.chart import Chart, Transition
-from swoosh.drawing import TOP, phases_in, regions_in
-from swoosh.outlook import NextStep, next_steps
+from swoosh.drawing import LIFECYCLE_REGION, iter_node_regions, list_drawn_phases
+from swoosh.outlook import NextStep, iter_next_steps
 from swoosh.proposal import CLUSTER
 from swoosh.state import Project
 
@@ -25,43 +26,47 @@ routes = web.RouteTableDef()
 
 @routes.get("/next-steps")
 async def get_next_steps(request: web.Request) -> web.Response:
-    """A project's phases, status and last step, and every step that leaves a current phase, with its guards."""
-    node, project = request.app[NODE], await project_read(request)
+    """Respond with a project's phases, status and last step, and with every step that leaves a current phase,
+    including its guards.
+    """
+    node, project = request.app[NODE_APP_KEY], await read_requested_project(request)
     chart = node.machine.chart
-    steps = next_steps(chart, project, node.machine.registry, node.clock.wall_us())
+    steps = iter_next_steps(chart, project, node.machine.registry, node.clock.wall_us())
     last = node.store.record(project.id, project.seq)
-    return responses.ok(
+    return responses.build_ok_response(
         {
             "project": project.id,
             "seq": project.seq,
             "first_seq": node.store.first_seq(project.id),
-            **status_fields(node, project.id, project.regions),
-            "boxes": [] if project.id == CLUSTER else boxes(chart, project),
-            "last": None if last is None else _last(chart, project, wal.decode(last)),
-            "steps": [_step(project, step) for step in steps],
-            **provenance(request),
+            **build_status_fields(node, project.id, project.regions),
+            "boxes": [] if project.id == CLUSTER else describe_chart_boxes(chart, project),
+            "last": None if last is None else _describe_last_step(chart, project, wal.decode_wal_record(last)),
+            "steps": [_describe_next_step(project, step) for step in steps],
+            **build_read_provenance(request),
         }
     )
 
 
-def boxes(chart: Chart, project: Project) -> list[dict[str, Any]]:
-    """The statechart as `swoosh chart` draws it: boxes, the regions in them, and the phase each region is in."""
-    lifecycle = chart.project.regions[TOP].phases
-    active = getattr(project.regions, TOP).phase
+def describe_chart_boxes(chart: Chart, project: Project) -> list[dict[str, Any]]:
+    """Describe the statechart as `swoosh chart` draws it: the boxes, the regions in them, and the current phase of
+    each region.
+    """
+    lifecycle = chart.project.regions[LIFECYCLE_REGION].phases
+    active = getattr(project.regions, LIFECYCLE_REGION).phase
     return [
         {
             "name": name,
             "is_hold": name not in lifecycle,
             "is_active": name == active,
-            "regions": [_region(chart, project, title, body) for title, body in regions_in(name, node)],
+            "regions": [_describe_region(chart, project, title, body) for title, body in iter_node_regions(name, node)],
         }
         for name, node in chart.tree.items()
     ]
 
 
-def _region(chart: Chart, project: Project, title: str, body: Mapping[str, Any]) -> dict[str, Any]:
+def _describe_region(chart: Chart, project: Project, title: str, body: Mapping[str, Any]) -> dict[str, Any]:
     shape = chart.project.regions[body["region"]]
-    phases, phase = phases_in(shape, body), getattr(project.regions, shape.name).phase
+    phases, phase = list_drawn_phases(shape, body), getattr(project.regions, shape.name).phase
     closing = {held for gate in chart.gates for held in gate.closed_while.get(shape.name, ())}
     return {
         "name": shape.name,
@@ -72,10 +77,10 @@ def _region(chart: Chart, project: Project, title: str, body: Mapping[str, Any])
     }
 
 
-def _last(chart: Chart, project: Project, record: wal.WalRecord) -> dict[str, Any]:
-    """The last step. `source` is null if it may have begun in several phases."""
+def _describe_last_step(chart: Chart, project: Project, record: wal.WalRecord) -> dict[str, Any]:
+    """Describe the project's last step. `source` is null if the step may have begun in several phases."""
     phase = getattr(project.regions, record.region).phase
-    transition = chart.of(project.id).resolve(record.transition_name)
+    transition = chart.get_statechart(project.id).find_transition(record.transition_name)
     sources = [source for source, target in (transition.targets if transition else {}).items() if target == phase]
     return {
         "transition": record.transition_name,
@@ -87,23 +92,23 @@ def _last(chart: Chart, project: Project, record: wal.WalRecord) -> dict[str, An
     }
 
 
-def _step(project: Project, step: NextStep) -> dict[str, Any]:
+def _describe_next_step(project: Project, step: NextStep) -> dict[str, Any]:
     transition = step.transition
     return {
         "transition": transition.name,
         "region": transition.region,
         "why": transition.why,
-        "targets": _targets(project, transition),
+        "targets": _list_target_phases(project, transition),
         "by": transition.by,
         "inputs": step.inputs,
-        "is_open": step.is_open,
+        "is_open": step.is_unblocked,
         "held": step.held,
         "guards": [guard._asdict() for guard in step.guards],
     }
 
 
-def _targets(project: Project, transition: Transition) -> tuple[str, ...]:
-    """The phases to which the step may lead."""
+def _list_target_phases(project: Project, transition: Transition) -> tuple[str, ...]:
+    """Return the phases to which the transition may lead."""
     if transition.choice:
         return transition.choice.of
     return (transition.targets[getattr(project.regions, transition.region).phase],)

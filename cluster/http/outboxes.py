@@ -1,4 +1,5 @@
-"""The leader's outboxes: what is waiting, what is blocked and why, and two orders by which an admin can intervene.
+"""Shows the waiting and blocked records in the leader's outboxes, and serves two orders with which an admin can
+intervene.
 
 An order is signed for one node and one target, written ``OUTBOX`` or ``OUTBOX/PROJECT/SEQ``. When a record is skipped,
 the log notes it with the admin who ordered it.
@@ -9,9 +10,9 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.admin import order_done, read_order
-from cluster.http.health import leads
-from cluster.http.request import NODE, is_number
+from cluster.http.admin import build_order_response, read_admin_order
+from cluster.http.health import is_leader
+from cluster.http.request import NODE_APP_KEY, is_sequence_number
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
 from swoosh import principal
@@ -21,50 +22,59 @@ from swoosh.outcome import Code, Unavailable
 routes = web.RouteTableDef()
 
 
-def of(node: Node) -> dict[str, Outbox]:
-    """The outboxes that have a sink, by name."""
+def get_outboxes_by_name(node: Node) -> dict[str, Outbox]:
+    """Return the outboxes that have a sink, by name."""
     return {provider.name: provider for provider in node.providers if isinstance(provider, Outbox)}
 
 
 @routes.get("/outboxes")
 async def get_outboxes(request: web.Request) -> web.Response:
-    """Every outbox if this node leads, else null: only the leader delivers."""
-    node = request.app[NODE]
+    """Respond with the status of every outbox. On a follower the value is null, since only the leader delivers
+    records.
+    """
+    node = request.app[NODE_APP_KEY]
     now_us = node.clock.wall_us()
-    found = {name: outbox.build_status(now_us) for name, outbox in of(node).items()} if leads(node) else None
-    return responses.ok({"node": node.config.node_id, "leader": node.raft.leader, "outboxes": found})
+    found = (
+        {name: outbox.build_status(now_us) for name, outbox in get_outboxes_by_name(node).items()}
+        if is_leader(node)
+        else None
+    )
+    return responses.build_ok_response({"node": node.config.node_id, "leader": node.raft.leader, "outboxes": found})
 
 
 @routes.post("/admin/outbox-retry")
-async def post_retry(request: web.Request) -> web.Response:
+async def post_outbox_retry(request: web.Request) -> web.Response:
     """Retry everything in an outbox now."""
-    order = await read_order(request, "outbox-retry")
-    outbox = _outbox(request, order.to or "")
-    request.app[NODE].outbound_rules.forget(outbox.name)
+    order = await read_admin_order(request, "outbox-retry")
+    outbox = _require_outbox(request, order.to or "")
+    request.app[NODE_APP_KEY].outbound_rules.reset_breakers(outbox.name)
     outbox.retry()
-    return order_done(request.app[NODE])
+    return build_order_response(request.app[NODE_APP_KEY])
 
 
 @routes.post("/admin/outbox-pass-over")
-async def post_pass_over(request: web.Request) -> web.Response:
+async def post_outbox_pass_over(request: web.Request) -> web.Response:
     """Skip a record that the sink refuses, and continue with the next."""
-    order = await read_order(request, "outbox-pass-over")
+    order = await read_admin_order(request, "outbox-pass-over")
     name, _, place = (order.to or "").partition("/")
     project, _, seq = place.rpartition("/")
-    if not is_number(seq):
+    if not is_sequence_number(seq):
         raise Malformed(f"to: expected OUTBOX/PROJECT/SEQ, got {(order.to or '')[:80]!r}")
-    refusal = await _outbox(request, name).pass_over(project, int(seq), principal.normalise(order.signer))
+    refusal = await _require_outbox(request, name).pass_over(project, int(seq), principal.normalise(order.signer))
     if isinstance(refusal, Unavailable):
         do = "check in the leader's GET /outboxes whether the record is still there before you repeat the order"
-        return responses.refuse(refusal.code, refusal.reason, admitted=refusal.admitted, help=do)
+        return responses.build_refusal_response(refusal.code, refusal.reason, admitted=refusal.admitted, help=do)
     if refusal is not None:
-        return responses.refuse(Code.NOT_FOUND, refusal)
-    return order_done(request.app[NODE])
+        return responses.build_refusal_response(Code.NOT_FOUND, refusal)
+    return build_order_response(request.app[NODE_APP_KEY])
 
 
-def _outbox(request: web.Request, name: str) -> Outbox:
-    node = request.app[NODE]
-    found = of(node).get(name)
+def _require_outbox(request: web.Request, name: str) -> Outbox:
+    node = request.app[NODE_APP_KEY]
+    found = get_outboxes_by_name(node).get(name)
     if found is None:
-        raise Malformed(f"{node.config.node_id} has no outbox {name[:40]!r}; it has {', '.join(of(node)) or 'none'}")
+        raise Malformed(
+            f"{node.config.node_id} has no outbox {name[:40]!r}; "
+            f"it has {', '.join(get_outboxes_by_name(node)) or 'none'}"
+        )
     return found

@@ -1,6 +1,8 @@
-"""The page for browsers, `GET /` and its files, and the manual as text for agents: `/llms.txt` lists its pages.
+"""Serves the web page at `GET /` with its files, and the manual as text for agents.
 
-The page shows what the other routes answer and changes nothing. The files in static/ are served as they are.
+`/llms.txt` lists the manual's pages.
+
+The web page shows the responses of the other routes and changes nothing. The files in static/ are served as they are.
 """
 
 from __future__ import annotations
@@ -11,42 +13,47 @@ from pathlib import Path
 from aiohttp import web
 
 from cluster.agents.policy.views import page_files
-from cluster.agents.policy.views.page_files import HEADERS
+from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
 from cluster.http import responses
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
 
-FOLDER = files("cluster.http").joinpath("static")
-MEDIA = page_files.MEDIA | {"md": "text/markdown", "txt": "text/plain"}
-FILES = {f"/page/{file.name}": file.read_bytes() for file in FOLDER.iterdir() if file.name != "index.html"}
-INDEX = FOLDER.joinpath("index.html").read_bytes()
-_PLACES = (Path(__file__).parent / "manual", *Path(__file__).parents)
-_MANUALS = [place for place in _PLACES if (place / "llms.txt").exists()][:1]
-"""In the package, or at the top of the repository when the source tree itself runs. Nodes run without docs, too."""
-DOCS = {
+STATIC_FOLDER = files("cluster.http").joinpath("static")
+MEDIA_TYPES = page_files.MEDIA_TYPE_BY_EXTENSION | {"md": "text/markdown", "txt": "text/plain"}
+STATIC_FILES = {
+    f"/page/{file.name}": file.read_bytes() for file in STATIC_FOLDER.iterdir() if file.name != "index.html"
+}
+INDEX_HTML = STATIC_FOLDER.joinpath("index.html").read_bytes()
+_MANUAL_SEARCH_DIRS = (Path(__file__).parent / "manual", *Path(__file__).parents)
+_MANUAL_DIRS = [place for place in _MANUAL_SEARCH_DIRS if (place / "llms.txt").exists()][:1]
+"""The manual is in the package, or at the top of the repository if the source tree itself runs.
+
+Nodes also run without a manual.
+"""
+MANUAL_FILES = {
     f"/{path.relative_to(manual).as_posix()}": path.read_bytes()
-    for manual in _MANUALS
+    for manual in _MANUAL_DIRS
     for path in (manual / "llms.txt", *(manual / "docs").rglob("*.md"))
 }
-PATHS = frozenset({"/", *FILES, *DOCS})
+PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES})
 
 
 @routes.get("/")
 async def get_index(request: web.Request) -> web.Response:
-    """The page for browsers. A client that does not accept HTML gets a 404."""
-    if MEDIA["html"] not in request.headers.get("Accept", ""):
-        return responses.refuse(Code.NOT_FOUND, "nothing is served at /")
-    return responses.file(INDEX, MEDIA["html"], HEADERS | {"Vary": "Accept"})
+    """Respond with the web page. A client that does not accept HTML gets a 404."""
+    if MEDIA_TYPES["html"] not in request.headers.get("Accept", ""):
+        return responses.build_refusal_response(Code.NOT_FOUND, "nothing is served at /")
+    return responses.build_file_response(INDEX_HTML, MEDIA_TYPES["html"], PAGE_FILE_HEADERS | {"Vary": "Accept"})
 
 
 @routes.get("/page/{name}")
 @routes.get("/llms.txt")
 @routes.get("/docs/{page}")
 @routes.get("/docs/{folder}/{page}")
-async def get_file(request: web.Request) -> web.Response:
-    """A script, style or picture of the page, or a page of the docs."""
-    data = FILES.get(request.path) or DOCS.get(request.path)
+async def get_static_file(request: web.Request) -> web.Response:
+    """Respond with a script, style sheet or image of the web page, or with a page of the manual."""
+    data = STATIC_FILES.get(request.path) or MANUAL_FILES.get(request.path)
     if data is None:
-        return responses.refuse(Code.NOT_FOUND, f"nothing is served at {request.path[:200]}")
-    return responses.file(data, MEDIA[request.path.rpartition(".")[2]], HEADERS)
+        return responses.build_refusal_response(Code.NOT_FOUND, f"nothing is served at {request.path[:200]}")
+    return responses.build_file_response(data, MEDIA_TYPES[request.path.rpartition(".")[2]], PAGE_FILE_HEADERS)

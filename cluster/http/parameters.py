@@ -1,4 +1,4 @@
-"""Unknown query parameters: a misspelled `project` would answer for `default`.
+"""Handles unknown query parameters. Without this check, a misspelled `project` would return the data of `default`.
 
 SWOOSH's own routes refuse a parameter that no route has. Other unknown parameters are ignored and named in the header
 `Warning`: those that another route has, those of routes without parameters, and those of probes and WHOOSH's routes,
@@ -17,21 +17,22 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import access
-from cluster.http.request import context_of
+from cluster.http.request import get_request_context
 from swoosh.errors import Malformed
 
-OPENAPI = files("cluster.http").joinpath("openapi.json")
-"""The description of all routes."""
+OPENAPI_FILE = files("cluster.http").joinpath("openapi.json")
+"""This file describes all routes."""
 
 
-def check(request: web.Request, *, lenient: bool) -> None:
-    """Look for the first parameter that the route does not have.
+def check_query_parameters(request: web.Request, *, lenient: bool) -> None:
+    """Find the first query parameter that the route does not have, and refuse the request or record a warning.
 
     Raises:
-        Malformed: no route has it, and this one is not `lenient`; or this request cannot be a dry run.
+        Malformed: No route has the parameter and `lenient` is false, or the request asks for a dry run that the route
+            does not support.
     """
     resource = request.match_info.route.resource
-    known = _parameters().get(resource.canonical if resource else "")
+    known = _load_query_parameters().get(resource.canonical if resource else "")
     if known is None or known.issuperset(request.query):
         return
     if request.method == "POST" and "dry_run" not in known and request.query.get("dry_run", "false") != "false":
@@ -40,22 +41,22 @@ def check(request: web.Request, *, lenient: bool) -> None:
     if unknown is None:
         return
     reason = f"there is no query parameter {unknown[:40]!r} here; known: {', '.join(sorted(known)) or 'none'}"
-    everywhere = {name for names in _parameters().values() for name in names}
-    if known and unknown not in everywhere and not lenient and not access.is_of_whoosh(request.path):
+    everywhere = {name for names in _load_query_parameters().values() for name in names}
+    if known and unknown not in everywhere and not lenient and not access.is_whoosh_path(request.path):
         raise Malformed(reason)
-    context_of(request).warning = reason
+    get_request_context(request).warning = reason
 
 
-def add_warning(request: web.Request, response: web.StreamResponse) -> None:
-    """Name an ignored parameter in the answer (RFC 7234 §5.5)."""
-    if warning := context_of(request).warning:
+def add_warning_header(request: web.Request, response: web.StreamResponse) -> None:
+    """Name an ignored parameter in the response's `Warning` header (RFC 7234 §5.5)."""
+    if warning := get_request_context(request).warning:
         response.headers["Warning"] = f"299 - {json.dumps(warning)}"
 
 
 @cache
-def _parameters() -> dict[str, frozenset[str]]:
-    """{path: its query parameters}, from the description."""
-    described = msgspec.json.decode(OPENAPI.read_bytes())
+def _load_query_parameters() -> dict[str, frozenset[str]]:
+    """Load the query parameters of each path from the OpenAPI description."""
+    described = msgspec.json.decode(OPENAPI_FILE.read_bytes())
     shared = described["components"]["parameters"]
 
     def names(item: dict[str, Any]) -> frozenset[str]:

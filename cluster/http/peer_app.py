@@ -1,7 +1,7 @@
-"""The peer port: the handlers of the calls that members make to each other (cluster/network/peer_calls.py).
+"""Handles the calls that members make to each other on the peer port (cluster/network/peer_calls.py).
 
-Membership, form and size are checked here, for all of them. A handler gets the request, the member that asks, and its
-question.
+Membership, form and size are checked here for all calls. A handler gets the request, the calling member, and the
+decoded message.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from aiohttp import web
 from msgspec.msgpack import Decoder, encode
 
 from cluster.http import members, records, responses
-from cluster.http.request import LIMITS, NODE, Limits, read_body
+from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, ListenerLimits, read_body
 from cluster.network.peer_calls import PeerCall
-from cluster.network.peer_port import peer_id
+from cluster.network.peer_port import identify_peer
 from cluster.node import forwarder
 from cluster.node.catch_up import FETCH, FetchedEntries
 from cluster.node.forwarder import ForwardedItems, TallyRequest
@@ -29,22 +29,27 @@ from cluster.raft import install
 from cluster.raft.install import Piece
 from cluster.storage.snapshot_install import SnapshotOffer
 from swoosh.entry import unpack_items
-from swoosh.errors import UNREADABLE, Corrupt, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
 from swoosh.outcome import Answer, Code
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
-Handler = Callable[[web.Request, str, Any], Awaitable[object]]
+PeerCallHandler = Callable[[web.Request, str, Any], Awaitable[object]]
 
-LOG = PeerCall[str, int]("/peer/log", None, Decoder(int))
-"""The index of the last entry in a member's log. `swoosh init` asks for it before it makes a member's first store."""
+LAST_LOG_INDEX_CALL = PeerCall[str, int]("/peer/log", None, Decoder(int))
+"""Returns the index of the last entry in a member's log.
+
+`swoosh init` asks for it before it creates a member's first store.
+"""
 
 
-async def submit(request: web.Request, peer: str, groups: list[ForwardedItems]) -> list[list[Answer]]:
-    """Judge what callers of another member propose. A node that does not lead refuses it."""
-    node = request.app[NODE]
+async def handle_forwarded_proposals(
+    request: web.Request, peer: str, groups: list[ForwardedItems]
+) -> list[list[Answer]]:
+    """Evaluate the proposals that another member has forwarded. A node that is not the leader refuses them."""
+    node = request.app[NODE_APP_KEY]
     try:
         asked = [(unpack_items(packed), left_ms, dry_run) for left_ms, dry_run, packed in groups]
-    except (*UNREADABLE, Corrupt) as error:
+    except (*DECODE_OR_DEPTH_ERRORS, CorruptDataError) as error:
         raise Malformed(f"message of {peer}: {error}") from None
     judge = partial(node.submitter.submit_forwarded, in_turn="in_turn" in request.query)
     now = node.clock.monotonic()
@@ -53,101 +58,108 @@ async def submit(request: web.Request, peer: str, groups: list[ForwardedItems]) 
     )
 
 
-async def votes(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:
+async def handle_vote_tally(request: web.Request, peer: str, ballot: TallyRequest) -> TallyResult:
     """Add the vote that another member received, if any, and return the votes that this leader has collected."""
-    node, (project, vote, left_ms) = request.app[NODE], ballot
+    node, (project, vote, left_ms) = request.app[NODE_APP_KEY], ballot
     return await node.submitter.tally_votes_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
 
 
-async def newest(request: web.Request, peer: str, question: None) -> Manifest | None:
-    """This node's newest snapshot."""
-    return request.app[NODE].donor.newest_manifest()
+async def serve_newest_manifest(request: web.Request, peer: str, question: None) -> SnapshotManifest | None:
+    """Return the manifest of this node's newest snapshot."""
+    return request.app[NODE_APP_KEY].donor.newest_manifest()
 
 
-async def offer(request: web.Request, peer: str, index: int) -> SnapshotOffer | None:
+async def serve_snapshot_offer(request: web.Request, peer: str, index: int) -> SnapshotOffer | None:
     """Lend a snapshot to a member."""
-    return await request.app[NODE].donor.offer(peer, index)
+    return await request.app[NODE_APP_KEY].donor.offer(peer, index)
 
 
-async def piece(request: web.Request, peer: str, wanted: Piece) -> bytes | None:
-    """Read a piece of a file of the lent snapshot."""
+async def serve_snapshot_chunk(request: web.Request, peer: str, wanted: Piece) -> bytes | None:
+    """Read a chunk of a file of the lent snapshot."""
     index, name, offset, size = wanted
-    return await request.app[NODE].donor.read(peer, index, name, max(0, offset), max(0, size))
+    return await request.app[NODE_APP_KEY].donor.read(peer, index, name, max(0, offset), max(0, size))
 
 
-async def log(request: web.Request, peer: str, question: str) -> int:
-    """How far this node's log reaches."""
-    return request.app[NODE].raft.last_index
+async def serve_last_log_index(request: web.Request, peer: str, question: str) -> int:
+    """Return the index of the last entry in this node's log."""
+    return request.app[NODE_APP_KEY].raft.last_index
 
 
-async def greet(request: web.Request, peer: str, greeting: Greeting) -> Greeting:
-    """Hear how far another node is, and say how far this one is."""
-    return request.app[NODE].greetings.on_greeting(peer, greeting)
+async def handle_greeting(request: web.Request, peer: str, greeting: Greeting) -> Greeting:
+    """Record another node's progress from its greeting, and reply with this node's progress."""
+    return request.app[NODE_APP_KEY].greetings.on_greeting(peer, greeting)
 
 
-async def check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
+async def handle_peer_check(request: web.Request, peer: str, question: PeerCheckRequest) -> PeerCheckResponse:
     """Show that this node can be reached, and compare settings."""
-    return request.app[NODE].peer_checks.on_check(peer, question)
+    return request.app[NODE_APP_KEY].peer_checks.on_check(peer, question)
 
 
-async def entries(request: web.Request, peer: str, applied: int) -> FetchedEntries:
-    """Hand out applied entries to a node that catches up."""
-    return request.app[NODE].catch_up.serve_entries(peer, applied)
+async def serve_applied_entries(request: web.Request, peer: str, applied: int) -> FetchedEntries:
+    """Return applied log entries to a node that is catching up."""
+    return request.app[NODE_APP_KEY].catch_up.serve_entries(peer, applied)
 
 
-CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (
-    (forwarder.SUBMIT, submit),
-    (forwarder.VOTES, votes),
-    (install.NEWEST, newest),
-    (install.OFFER, offer),
-    (install.PIECE, piece),
-    (LOG, log),
-    (GREET, greet),
-    (FETCH, entries),
-    (CHECK, check),
-    (members.REPORT, members.report_here),
-    (records.REJECTIONS, records.rejections_here),
+PEER_CALL_HANDLERS: tuple[tuple[PeerCall[Any, Any], PeerCallHandler], ...] = (
+    (forwarder.SUBMIT, handle_forwarded_proposals),
+    (forwarder.VOTES, handle_vote_tally),
+    (install.NEWEST, serve_newest_manifest),
+    (install.OFFER, serve_snapshot_offer),
+    (install.PIECE, serve_snapshot_chunk),
+    (LAST_LOG_INDEX_CALL, serve_last_log_index),
+    (GREET, handle_greeting),
+    (FETCH, serve_applied_entries),
+    (CHECK, handle_peer_check),
+    (members.MEMBER_REPORT_CALL, members.serve_own_report),
+    (records.REJECTIONS_CALL, records.serve_local_rejections),
 )
 
 
-def peer_app(node: Node, member_reports: members.MemberReports | None = None) -> web.Application:
-    """The application that answers other members, served on the peer port only."""
+def build_peer_app(node: Node, member_reports: members.MemberReports | None = None) -> web.Application:
+    """Build the application that serves other members. It is served on the peer port only."""
     app = web.Application()
-    app[NODE], app[LIMITS], app[members.MEMBER_REPORTS] = node, Limits(), member_reports or members.MemberReports(node)
+    app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[members.MEMBER_REPORTS] = (
+        node,
+        ListenerLimits(),
+        member_reports or members.MemberReports(node),
+    )
     app.on_response_prepare.append(_close_when_stopping)
-    for call, handler in (*CALLS, *(each for plugin in node.plugins for each in plugin.peer_calls)):
-        app.router.add_route("POST" if call.question else "GET", call.path, partial(_answer, call, handler))
+    for call, handler in (*PEER_CALL_HANDLERS, *(each for plugin in node.plugins for each in plugin.peer_calls)):
+        app.router.add_route("POST" if call.question else "GET", call.path, partial(_dispatch_peer_call, call, handler))
     return app
 
 
-async def _answer(call: PeerCall[Any, Any], handler: Handler, request: web.Request) -> web.Response:
-    peer = peer_id(request)
-    if peer is None or not _may_ask(request.app[NODE], peer, call):
-        return responses.refuse(Code.NOT_AUTHORISED, "only members are served here")
+async def _dispatch_peer_call(call: PeerCall[Any, Any], handler: PeerCallHandler, request: web.Request) -> web.Response:
+    peer = identify_peer(request)
+    if peer is None or not _is_peer_call_allowed(request.app[NODE_APP_KEY], peer, call):
+        return responses.build_refusal_response(Code.NOT_AUTHORISED, "only members are served here")
     try:
         question: Any = request.rel_url.raw_query_string
         if call.question is not None:
             body = await read_body(request, call.question_bytes, "application/msgpack")
             try:
                 question = call.question.decode(body)
-            except UNREADABLE as error:
+            except DECODE_OR_DEPTH_ERRORS as error:
                 raise Malformed(f"question of {peer}: {error}") from None
-        return responses.peer_answers(encode(await handler(request, peer, question)))
+        return responses.build_peer_response(encode(await handler(request, peer, question)))
     except Malformed as error:
-        return responses.refuse(error.code, error.reason)
+        return responses.build_refusal_response(error.code, error.reason)
 
 
-def _may_ask(node: Node, peer: str, call: PeerCall[Any, Any]) -> bool:
-    """A removed node still has a certificate, and perhaps an open connection. It may only learn of its removal."""
+def _is_peer_call_allowed(node: Node, peer: str, call: PeerCall[Any, Any]) -> bool:
+    """Return whether the peer may make this call.
+
+    A removed node still has a certificate, and perhaps an open connection, but may only learn of its removal.
+    """
     return call is GREET or call is FETCH or peer not in (node.machine.registry.cluster.members.retired or {})
 
 
 async def _close_when_stopping(request: web.Request, response: web.StreamResponse) -> None:
-    """Close each connection with an answer when this node is stopping.
+    """Close each connection after its response while this node is stopping.
 
     If an idle connection were closed instead, a new message might be on its way, and its sender could not tell whether
     it arrived.
     """
-    if request.app[NODE].health.stopping:
+    if request.app[NODE_APP_KEY].health.stopping:
         response.force_close()
         response.headers["Connection"] = "close"

@@ -11,23 +11,28 @@ from typing import Any
 
 from aiohttp import web
 
-from cluster.http.request import NODE
+from cluster.http.request import NODE_APP_KEY
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import DEFAULT_PROJECT
 
-HEADER = "X-Swoosh-Projects"
+PROJECT_MAP_HEADER = "X-Swoosh-Projects"
 
 
-def refusal(request: web.Request, document: Any) -> Refused | None:
-    """The refusal of an admitted proposal or batch that would create a project in the wrong cluster."""
-    rules = request.headers.get(HEADER)
+def find_placement_refusal(request: web.Request, document: Any) -> Refused | None:
+    """Return a refusal if an admitted proposal or batch would create a project in the wrong cluster."""
+    rules = request.headers.get(PROJECT_MAP_HEADER)
     if rules is None:
         return None
-    machine = request.app[NODE].machine
+    machine = request.app[NODE_APP_KEY].machine
     for proposal in document.get("proposals", [document]):
-        row = machine.chart.project.resolve(proposal.get("transition", ""))
+        row = machine.chart.project.find_transition(proposal.get("transition", ""))
         project = proposal.get("project", DEFAULT_PROJECT)
-        if row is not None and row.creates and machine.project(project) is None and not _is_here(project, rules):
+        if (
+            row is not None
+            and row.creates
+            and machine.project(project) is None
+            and not _belongs_to_this_cluster(project, rules)
+        ):
             reason = (
                 f"the project {project} cannot be created at this endpoint, which may lead to another cluster than its "
                 f"own; send the request to the endpoint that ends in /{project}"
@@ -36,6 +41,6 @@ def refusal(request: web.Request, document: Any) -> Refused | None:
     return None
 
 
-def _is_here(project: str, rules: str) -> bool:
+def _belongs_to_this_cluster(project: str, rules: str) -> bool:
     matching = (rule for rule in rules.split() if f"/{project}/".startswith(rule[1:]))
     return max(matching, key=len, default="-").startswith("+")

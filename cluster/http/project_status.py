@@ -1,17 +1,19 @@
-"""Adds a project's status to the answers that describe a project: its condition, and what it waits for."""
+"""Adds a project's status, which is its condition and the reason why it waits, to the responses that describe it."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from cluster.node.node import Node
-from swoosh.project_status import status_of
+from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectRegions, Regions
 
 
-def status_fields(node: Node, project_id: str, regions: Regions) -> dict[str, Any]:
+def build_status_fields(node: Node, project_id: str, regions: Regions) -> dict[str, Any]:
     """Return the fields ``condition`` and ``waiting_for``, by this node's clock. ``@cluster`` has neither."""
     if not isinstance(regions, ProjectRegions):
         return {}
-    status = status_of(node.chart, project_id, regions, node.machine.registry, node.clock.wall_us() // 1000)
+    status = compute_project_status(
+        node.chart, project_id, regions, node.machine.registry, node.clock.wall_us() // 1000
+    )
     return {"condition": status.condition, "waiting_for": status.waiting_for}

@@ -13,7 +13,9 @@ READS_PER_ITERATION = 16
 
 
 class ReadThrottle:
-    """The reads of one application. They go on in the order of their arrival."""
+    """Limits the reads of one application per iteration of the event loop. Reads proceed in the order of their
+    arrival.
+    """
 
     def __init__(self) -> None:
         self._passed = 0
@@ -27,13 +29,13 @@ class ReadThrottle:
             await released
             return
         if not self._passed:
-            asyncio.get_running_loop().call_soon(self._next_iteration)
+            asyncio.get_running_loop().call_soon(self._release_waiting_reads)
         self._passed += 1
 
-    def _next_iteration(self) -> None:
+    def _release_waiting_reads(self) -> None:
         self._passed = min(len(self._waiting), READS_PER_ITERATION)
         for _ in range(self._passed):
             if not (released := self._waiting.popleft()).cancelled():
                 released.set_result(None)
         if self._passed:
-            asyncio.get_running_loop().call_soon(self._next_iteration)
+            asyncio.get_running_loop().call_soon(self._release_waiting_reads)

@@ -1,6 +1,6 @@
-"""Reading requests within limits: body, media type, query, and the consistency a reader asks for.
+"""Reads requests within limits: the body, its media type, the query, and the consistency that a reader asks for.
 
-Every fault of a request is raised as `Malformed` with its refusal code, which the application turns into a response. A
+Every error in a request is raised as `Malformed` with its refusal code, which the application turns into a response. A
 length that the client states is never trusted.
 """
 
@@ -17,32 +17,32 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.read_throttle import ReadThrottle
-from cluster.http.responses import Ended
+from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits, proposal, state
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 
 if TYPE_CHECKING:
-    from cluster.telemetry.traces import Traces  # needs the extra `otel`
+    from cluster.telemetry.traces import TransitionTracer  # needs the extra `otel`
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
-    """Limits of one public listener, in seconds and counts.
+class ListenerLimits:
+    """Holds the limits of one public listener, in seconds and counts.
 
     Attributes:
-        head: from the first byte of a request to the end of its headers.
-        body: from there to the end of the body.
-        idle: how long a connection may be silent between requests.
-        unread: how long a client may leave a response unread.
-        answer: how long a request may wait for the cluster, unless `Prefer: wait` asks for less.
-        connections: how many may be open at a time.
-        watchers: how many of them may be event streams.
+        head: Limits the time from the first byte of a request to the end of its headers.
+        body: Limits the time from there to the end of the body.
+        idle: Limits how long a connection may be silent between requests.
+        unread: Limits how long a client may leave a response unread.
+        answer: Limits how long a request waits for the cluster, unless `Prefer: wait` asks for less.
+        connections: Limits the number of open connections.
+        watchers: Limits how many of them may be event streams.
     """
 
     head: float = 5.0
@@ -54,35 +54,36 @@ class Limits:
     watchers: int = 256
 
 
-NODE = web.AppKey("node", Node)
-LIMITS = web.AppKey("limits", Limits)
-METRICS = web.AppKey("metrics", Metrics)
-TRACES: web.AppKey[Traces | None] = web.AppKey("traces")
+NODE_APP_KEY = web.AppKey("node", Node)
+LIMITS_APP_KEY = web.AppKey("limits", ListenerLimits)
+METRICS_APP_KEY = web.AppKey("metrics", Metrics)
+TRACES_APP_KEY: web.AppKey[TransitionTracer | None] = web.AppKey("traces")
 LINEARIZABLE = "linearizable"
-WAIT_SECONDS_MIN = 1.0
+POST_WAIT_SECONDS_MIN = 1.0
 """A POST may wait this long even with `Prefer: wait=0`. Otherwise it would be verified only to be refused as late, and
 its caller could repeat that without a pause (docs/decisions/0039-only-a-limit-stops-a-flood.md)."""
 READ_THROTTLE = web.AppKey("read_throttle", ReadThrottle)
-BODY = web.RequestKey("body", bytes)
-"""The whole body, once it was read."""
-PASSED_ON = web.RequestKey("passed_on", bool)
-"""Set if another system answers, whose headers stay as they are."""
+BODY_REQUEST_KEY = web.RequestKey("body", bytes)
+"""Holds the request's whole body once it has been read."""
+IS_PROXIED_REQUEST_KEY = web.RequestKey("passed_on", bool)
+"""This is set if another system answers the request. That system's headers stay as they are."""
 
 
 @dataclass(slots=True)
 class RequestContext:
-    """What the checks and the handler of one request have found out about it.
+    """Holds the data that the checks and the handler of one request share.
 
     Attributes:
-        due: when the answer is due, on the node's monotonic clock. All steps of a request share it.
-        wait: for how many seconds the caller wants to wait.
-        preferences: the `Prefer` header (RFC 7240) as {name: value}; a preference without a value has an empty one.
-        project: what it is about, once that is known. `X-Swoosh-State-Hash` shows the state of this project.
-        consistency: how recent the state must be that a read shows.
-        dry_run: nothing may change, and nothing is recorded.
-        is_current: everything committed when the request came is applied here.
-        is_foreign: it names a foreign host and has no token, so a refusal tells nothing about a project.
-        warning: the text for the response's `Warning` header, if any.
+        due: The response is due at this time on the node's monotonic clock. All steps of a request share it.
+        wait: The caller wants to wait for this many seconds.
+        preferences: Holds the `Prefer` header (RFC 7240) as {name: value}. A preference without a value has an empty
+            one.
+        project: Names the request's project, once that is known. `X-Swoosh-State-Hash` shows the state of this project.
+        consistency: Says how recent the state must be that a read shows.
+        dry_run: If it is true, nothing may change and nothing is recorded.
+        is_current: This node has applied everything that was committed when the request arrived.
+        is_foreign: The request names a foreign host and has no token, so a refusal reveals nothing about a project.
+        warning: Holds the text for the response's `Warning` header, if any.
     """
 
     due: float
@@ -96,80 +97,84 @@ class RequestContext:
     warning: str = ""
 
 
-CONTEXT = web.RequestKey("context", RequestContext)
+CONTEXT_REQUEST_KEY = web.RequestKey("context", RequestContext)
 
 
-def context_of(request: web.Request) -> RequestContext:
-    """The context of a request. The first call sets its deadline, which `Prefer: wait=SECONDS` can shorten."""
+def get_request_context(request: web.Request) -> RequestContext:
+    """Return the context of a request. The first call sets its deadline, which `Prefer: wait=SECONDS` can shorten."""
     try:
-        return request[CONTEXT]
+        return request[CONTEXT_REQUEST_KEY]
     except KeyError:
         app = request.app
-    preferences, wait = _preferences(",".join(request.headers.getall("Prefer", ())))
+    preferences, wait = _parse_prefer_header(",".join(request.headers.getall("Prefer", ())))
     if request.method == "POST":
-        wait = max(wait, WAIT_SECONDS_MIN)
-    wait = min(wait, app[LIMITS].answer)
-    found = request[CONTEXT] = RequestContext(app[NODE].clock.monotonic() + wait, wait, preferences)
+        wait = max(wait, POST_WAIT_SECONDS_MIN)
+    wait = min(wait, app[LIMITS_APP_KEY].answer)
+    found = request[CONTEXT_REQUEST_KEY] = RequestContext(app[NODE_APP_KEY].clock.monotonic() + wait, wait, preferences)
     return found
 
 
 @lru_cache(maxsize=32)
-def _preferences(header: str) -> tuple[Mapping[str, str], float]:
-    """A `Prefer` header as {name: value}, and the seconds of its `wait`; infinite if it has no valid one."""
+def _parse_prefer_header(header: str) -> tuple[Mapping[str, str], float]:
+    """Parse a `Prefer` header into {name: value} and the seconds of its `wait`.
+
+    The wait is infinite if the header has no valid one.
+    """
     pairs = (part.partition(";")[0].partition("=") for part in header.split(","))
     preferences = {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs if name.strip()}
     wait = preferences.get("wait", "")
     return preferences, float(wait) if wait.isascii() and wait.isdigit() else inf
 
 
-def deadline(request: web.Request) -> float:
-    """When the answer is due, on the node's monotonic clock."""
-    return context_of(request).due
+def get_request_deadline(request: web.Request) -> float:
+    """Return the time at which the response is due, on the node's monotonic clock."""
+    return get_request_context(request).due
 
 
 async def read_body(request: web.Request, largest: int, *media: str) -> bytes:
     """Read the whole body, checking its media type, size and duration.
 
     Raises:
-        Malformed: UNSUPPORTED_MEDIA, TOO_LARGE or TOO_SLOW.
+        Malformed: Its code is UNSUPPORTED_MEDIA, TOO_LARGE or TOO_SLOW.
     """
-    check_media(request, *media)
+    check_media_type(request, *media)
     if (request.content_length or 0) > largest:
         raise Malformed(f"the body has {request.content_length} bytes; at most {largest} are read", Code.TOO_LARGE)
-    return await whole_body(request, largest, request.app[NODE].clock, request.app[LIMITS].body)
+    return await read_limited_body(request, largest, request.app[NODE_APP_KEY].clock, request.app[LIMITS_APP_KEY].body)
 
 
-def check_media(request: web.Request, *media: str) -> None:
-    """Check that the body has one of the media types, and is neither compressed nor in another charset than UTF-8.
+def check_media_type(request: web.Request, *media: str) -> None:
+    """Check that the body has one of the media types, is not compressed, and is in UTF-8.
 
-    Simple clients, such as those of WHOOSH, name no type. Web pages have to: browsers ask us before a page sends JSON.
+    Simple clients, such as those of WHOOSH, may name no type. Web pages must name one, because browsers ask the server
+    before a page sends JSON.
 
     Raises:
-        Malformed: UNSUPPORTED_MEDIA.
+        Malformed: The check has failed, with the code UNSUPPORTED_MEDIA.
     """
     sent = request.headers.get("Content-Type", "none")
     needs_parsing = sent not in media and ("Content-Type" in request.headers or "Origin" in request.headers)
-    if needs_parsing and (request.content_type not in media or not _is_utf8(request.charset or "utf-8")):
+    if needs_parsing and (request.content_type not in media or not _is_utf8_compatible(request.charset or "utf-8")):
         raise Malformed(f"Content-Type is {sent[:80]!r}; this route takes {' or '.join(media)}", Code.UNSUPPORTED_MEDIA)
     if request.headers.get("Content-Encoding", "identity") != "identity":
         raise Malformed("a compressed body is not accepted", Code.UNSUPPORTED_MEDIA)
 
 
-def _is_utf8(charset: str) -> bool:
-    """Whether text in a charset, in any of its spellings, is UTF-8 as well."""
+def _is_utf8_compatible(charset: str) -> bool:
+    """Return whether text in this charset, however its name is spelled, is also valid UTF-8."""
     try:
         return codecs.lookup(charset).name in ("utf-8", "ascii")
     except LookupError:
         return False
 
 
-async def whole_body(request: web.Request, largest: int, clock: Clock, seconds: float) -> bytes:
+async def read_limited_body(request: web.Request, largest: int, clock: Clock, seconds: float) -> bytes:
     """Read the whole body, up to `largest` bytes and `seconds`, whatever length the headers claim.
 
     Raises:
-        Malformed: TOO_LARGE or TOO_SLOW, or the body broke off.
+        Malformed: The body is too large or too slow, or it broke off.
     """
-    known: bytes = request.get(BODY, b"")
+    known: bytes = request.get(BODY_REQUEST_KEY, b"")
     if request.content.at_eof() and len(known) <= largest:
         return known
     body = bytearray()
@@ -180,37 +185,37 @@ async def whole_body(request: web.Request, largest: int, clock: Clock, seconds: 
             raise Malformed(f"the body has more than {largest} bytes", Code.TOO_LARGE)
 
     await stream_body(request, keep, clock, seconds)
-    request[BODY] = bytes(body)
-    return request[BODY]
+    request[BODY_REQUEST_KEY] = bytes(body)
+    return request[BODY_REQUEST_KEY]
 
 
 async def stream_body(request: web.Request, take: Callable[[bytes], None], clock: Clock, seconds: float) -> None:
-    """Call `take` with each piece of the body, in `seconds`. Nothing is kept, so the body may have any length.
+    """Call `take` with each chunk of the body, within `seconds`. Nothing is kept, so the body may have any length.
 
     Raises:
-        Malformed: TOO_SLOW, or the body broke off.
+        Malformed: The body is too slow, or it broke off.
     """
     try:
         if request.content.is_eof():  # all of it has arrived, so it needs neither a task nor a timer
-            await _read(request, take)
+            await _read_body_chunks(request, take)
         else:
-            await within(clock, seconds, _read(request, take))
+            await run_with_timeout(clock, seconds, _read_body_chunks(request, take))
     except TimeoutError:
         raise Malformed(f"the body took longer than {seconds:g} s", Code.TOO_SLOW) from None
     except (ConnectionError, web.RequestPayloadError):
         raise Malformed("the body broke off") from None
 
 
-async def _read(request: web.Request, take: Callable[[bytes], None]) -> None:
-    take(request.get(BODY, b""))
+async def _read_body_chunks(request: web.Request, take: Callable[[bytes], None]) -> None:
+    take(request.get(BODY_REQUEST_KEY, b""))
     while piece := await request.content.readany():
         take(piece)
 
 
-def about(request: web.Request, project_id: object) -> None:
-    """Note which project a body names, if it names one."""
+def set_request_project(request: web.Request, project_id: object) -> None:
+    """Record the project that a body names in the request's context. Ignore an invalid project id."""
     try:
-        context_of(request).project = proposal.project_id(str(project_id))
+        get_request_context(request).project = proposal.project_id(str(project_id))
     except Malformed:
         return
 
@@ -218,22 +223,22 @@ def about(request: web.Request, project_id: object) -> None:
 # --- query ------------------------------------------------------------------------------------------------------------
 
 
-def project_of(request: web.Request) -> str:
-    """The project named in the query, or `default`.
+def parse_project_parameter(request: web.Request) -> str:
+    """Return the project named in the query, or `default`.
 
     Raises:
-        Malformed: not a project id.
+        Malformed: The value is not a project id.
     """
     name = proposal.project_id(request.query.get("project", proposal.DEFAULT_PROJECT))
-    context_of(request).project = name
+    get_request_context(request).project = name
     return name
 
 
-def number(request: web.Request, name: str, default: int, largest: int = limits.INTEGER_MAX) -> int:
-    """A whole number from the query.
+def parse_int_parameter(request: web.Request, name: str, default: int, largest: int = limits.INTEGER_MAX) -> int:
+    """Parse a query parameter as a whole number. Return ``default`` if it is absent.
 
     Raises:
-        Malformed: not a whole number, or too large.
+        Malformed: The value is not a whole number, or is too large.
     """
     text = request.query.get(name)
     if text is None:
@@ -243,16 +248,16 @@ def number(request: web.Request, name: str, default: int, largest: int = limits.
     return int(text)
 
 
-def is_number(text: str) -> bool:
-    """Whether an entry or a record may have this number."""
+def is_sequence_number(text: str) -> bool:
+    """Return whether the text can be the number of a log entry or a record."""
     return text.isascii() and text.isdecimal() and len(text) <= limits.INTEGER_DIGITS_MAX
 
 
-def flag(request: web.Request, name: str) -> bool:
-    """A boolean from the query; false if absent.
+def parse_bool_parameter(request: web.Request, name: str) -> bool:
+    """Parse a query parameter as a boolean. Return False if it is absent.
 
     Raises:
-        Malformed: neither `true` nor `false`.
+        Malformed: The value is neither `true` nor `false`.
     """
     text = request.query.get(name, "false")
     if text not in ("true", "false"):
@@ -263,63 +268,63 @@ def flag(request: web.Request, name: str) -> bool:
 # --- consistency ------------------------------------------------------------------------------------------------------
 
 
-async def consistent(request: web.Request) -> None:
-    """Wait until this node can answer with the consistency that the query asks for.
+async def wait_for_consistency(request: web.Request) -> None:
+    """Wait until this node can respond with the consistency that the query asks for.
 
-    `consistency=linearizable` (the default) sees every write acknowledged before the request arrived. `local` answers
-    from what this node has applied, if it had contact with a leader in the last `max_staleness` seconds. `min_index`
+    `consistency=linearizable` (the default) sees every write acknowledged before the request arrived. `local` reads the
+    state that this node has applied, if it had contact with a leader in the last `max_staleness` seconds. `min_index`
     waits until that entry is applied.
 
     Raises:
-        Ended: it cannot.
-        Malformed: a value is not valid.
+        EarlyResponse: The node cannot reach that consistency.
+        Malformed: A value is not valid.
     """
-    node = request.app[NODE]
-    consistency = context_of(request).consistency = request.query.get("consistency", LINEARIZABLE)
+    node = request.app[NODE_APP_KEY]
+    consistency = get_request_context(request).consistency = request.query.get("consistency", LINEARIZABLE)
     if consistency not in (LINEARIZABLE, "local"):
         raise Malformed(f"consistency: expected linearizable or local, got {consistency[:40]!r}")
-    least = number(request, "min_index", 0)
-    staleness = number(request, "max_staleness", 5)
-    missing = await node.reader.read(consistency, deadline(request), min_index=least)
+    least = parse_int_parameter(request, "min_index", 0)
+    staleness = parse_int_parameter(request, "max_staleness", 5)
+    missing = await node.reader.read(consistency, get_request_deadline(request), min_index=least)
     if missing is None and consistency == "local" and node.health.staleness_s() > staleness:
         reason = f"last in touch with a leader {node.health.staleness_s():.1f} s ago; max_staleness is {staleness} s"
-        missing = not_admitted(Code.STALE_READ, reason)
+        missing = build_not_admitted(Code.STALE_READ, reason)
     if missing is not None:
-        raise Ended(missing)
+        raise EarlyResponse(missing)
     await request.app[READ_THROTTLE].wait()
 
 
-async def project_read(request: web.Request) -> state.Project:
-    """The project that a read names, with the consistency that the query asks for.
+async def read_requested_project(request: web.Request) -> state.Project:
+    """Read the project that the query names, with the consistency that it asks for.
 
     Raises:
-        Ended: it cannot be read, or does not exist.
-        Malformed: a value is not valid.
+        EarlyResponse: The project cannot be read, or does not exist.
+        Malformed: A value is not valid.
     """
-    wanted = project_of(request)
-    await consistent(request)
-    return existing(request.app[NODE].machine.project(wanted), wanted)
+    wanted = parse_project_parameter(request)
+    await wait_for_consistency(request)
+    return require_existing_project(request.app[NODE_APP_KEY].machine.project(wanted), wanted)
 
 
-def existing(project: state.Project | None, name: str) -> state.Project:
-    """The project. Raises Ended if there is none."""
+def require_existing_project(project: state.Project | None, name: str) -> state.Project:
+    """Return the project. Raise EarlyResponse with a 404 if it is None."""
     if project is None:
-        raise Ended(responses.absent(name, state.GENESIS_HASH))
+        raise EarlyResponse(responses.build_unknown_project_response(name, state.EMPTY_PROJECT_STATE_HASH))
     return project
 
 
-def head_of(node: Node, project_id: str) -> state.Project | None:
-    """The committed project. None if it does not exist or this node has not caught up."""
+def get_committed_project(node: Node, project_id: str) -> state.Project | None:
+    """Return the project's committed state. Return None if it does not exist or this node has not caught up."""
     return node.machine.project(project_id) if node.health.caught_up else None
 
 
-def provenance(request: web.Request) -> dict[str, Any]:
-    """The node that answers a read, the leader, and the entry that the answer reflects."""
-    return as_of(request.app[NODE], context_of(request).consistency)
+def build_read_provenance(request: web.Request) -> dict[str, Any]:
+    """Build the fields that name the responding node, the leader, and the log index that a read reflects."""
+    return build_node_provenance(request.app[NODE_APP_KEY], get_request_context(request).consistency)
 
 
-def as_of(node: Node, consistency: str) -> dict[str, Any]:
-    """As ``provenance``, without a request."""
+def build_node_provenance(node: Node, consistency: str) -> dict[str, Any]:
+    """Build the same fields as ``build_read_provenance``, from a node instead of a request."""
     return {
         "index": node.machine.position.index,
         "node": node.config.node_id,

@@ -19,19 +19,24 @@ from cluster.proposals.ranks import FairRanks
 from cluster.runtime.clock import Clock
 from swoosh import limits
 
-SLICE_SECONDS = 0.003
-_SIGNER = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
+TIME_SLICE_SECONDS = 0.003
+_SIGNER_PATTERN = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
 
 
-def claimed_caller(request: bytes, address: str) -> str:
-    """The signer that an unparsed request names, or else its address. The name is not verified, so it may only decide
-    how long the request waits."""
-    signer = _SIGNER.search(request)
+def extract_claimed_caller(request: bytes, address: str) -> str:
+    """Return the signer that an unparsed request names, or else its address.
+
+    The name is not verified, so it may only decide how long the request waits.
+    """
+    signer = _SIGNER_PATTERN.search(request)
     return address if signer is None else signer[1].decode()
 
 
 class RequestAdmission:
-    """The admission queue of one listener. ``on_writes`` is told how many of the waiting requests are POSTs."""
+    """Queues the requests of one listener and starts them in time slices.
+
+    ``on_writes`` receives the number of waiting POST requests.
+    """
 
     def __init__(self, clock: Clock, on_writes: Callable[[int], None]) -> None:
         self._clock, self._on_writes, self._writes = clock, on_writes, 0
@@ -41,38 +46,38 @@ class RequestAdmission:
         self._slice_ends: float | None = None
         """When the current time slice ends; None if there is none."""
 
-    def enter(self, address: str, request: bytes, start: Callable[[], None]) -> None:
+    def start_or_enqueue(self, address: str, request: bytes, start: Callable[[], None]) -> None:
         """Call ``start`` now, or in a later time slice if this one is used up."""
         if self._slice_ends is None:
-            self._begin_slice()
+            self._begin_time_slice()
         elif self._waiting or self._clock.monotonic() >= self._slice_ends:
-            caller, is_write = claimed_caller(request, address), request.startswith(b"POST ")
+            caller, is_write = extract_claimed_caller(request, address), request.startswith(b"POST ")
             heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, is_write, start))
             if is_write:
-                self._count_writes(1)
+                self._update_write_count(1)
             return
         start()
 
-    def _count_writes(self, change: int) -> None:
+    def _update_write_count(self, change: int) -> None:
         self._writes += change
         self._on_writes(self._writes)
 
-    def _begin_slice(self) -> float:
-        self._clock.call_later(0, self._next)  # in the next iteration of the loop
-        self._slice_ends = self._clock.monotonic() + SLICE_SECONDS
+    def _begin_time_slice(self) -> float:
+        self._clock.call_later(0, self._start_waiting_requests)  # in the next iteration of the loop
+        self._slice_ends = self._clock.monotonic() + TIME_SLICE_SECONDS
         return self._slice_ends
 
-    def _next(self) -> None:
+    def _start_waiting_requests(self) -> None:
         if not self._waiting:
             self._slice_ends = None
             return
-        ends = self._begin_slice()
+        ends = self._begin_time_slice()
         while self._waiting:
             rank, _, caller, is_write, start = heapq.heappop(self._waiting)
             self._ranks.on_served(rank)
             self._ranks.leave(caller)
             if is_write:
-                self._count_writes(-1)
+                self._update_write_count(-1)
             start()
             if self._clock.monotonic() >= ends:
                 break

@@ -1,8 +1,8 @@
-"""The mapping from outcomes to HTTP: status, body and headers. No other module chooses a status.
+"""Maps outcomes to an HTTP status, body and headers. No other module chooses a status.
 
 Every body has the texts and fields of v1.0.0 (`success`, `error`, `state_hash`, `quarantined`, `guards_v1`) and those
-of the brief (reason and failing guard). A 4xx is final for that attempt; a 503 says whether the proposal may have been
-admitted; a 500 means a bug.
+of the brief (reason and failing guard). A 4xx is final for that attempt. A 503 says whether the proposal may have been
+admitted. A 500 means a bug.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from typing import Any, TypeGuard
 import msgspec
 from aiohttp import web
 
-from swoosh.client.answers import result_path
+from swoosh.client.answers import build_result_path
 from swoosh.outcome import (
     ADVICE,
-    CONDITIONS,
-    RETRY_AFTER_S,
+    CLUSTER_CONDITION_CODES,
+    RETRY_AFTER_SECONDS,
     Accepted,
     Answer,
     Code,
@@ -27,32 +27,41 @@ from swoosh.outcome import (
     GuardOutcome,
     Refused,
     Unavailable,
-    not_admitted,
-    unknown,
+    build_not_admitted,
+    build_unknown_outcome,
 )
 
-JSON = "application/json"
-NDJSON = "application/x-ndjson"
-INDEX = "X-Swoosh-Index"
-FIRST_SEQ = "X-Swoosh-First-Seq"
-"""For an accepted proposal, the index in the body; for all other answers, the newest that this node has applied."""
-STATE_HASH = "X-Swoosh-State-Hash"
-"""What the body says about the project's hash; if it says nothing, the current hash on this node."""
-READS = frozenset({"GET", "HEAD", "OPTIONS"})
+JSON_MEDIA_TYPE = "application/json"
+NDJSON_MEDIA_TYPE = "application/x-ndjson"
+INDEX_HEADER = "X-Swoosh-Index"
+"""For an accepted proposal, this header holds the index in the body.
+
+For all other responses, it holds the newest index that this node has applied.
+"""
+FIRST_SEQ_HEADER = "X-Swoosh-First-Seq"
+"""This header holds the sequence number of a project's oldest record that is kept."""
+STATE_HASH_HEADER = "X-Swoosh-State-Hash"
+"""This header holds the project's hash as the body gives it.
+
+If the body has none, it holds the current hash on this node.
+"""
+READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 
 RoutingError = web.HTTPException
-"""Raised by aiohttp for a path or method without a handler."""
+"""aiohttp raises this for a path or method without a handler."""
 
 
-class Ended(Exception):
-    """A request is answered before its handler is done. Whatever reads or checks a request may raise it."""
+class EarlyResponse(Exception):
+    """Ends a request with a response before its handler is done. Any code that reads or checks a request may raise
+    it.
+    """
 
     def __init__(self, answer: Answer | web.Response) -> None:
         super().__init__()
         self.answer = answer
 
 
-_OWN = {
+_SPECIFIC_STATUS_AND_PHRASE = {
     Code.GUARD_REJECTED: (HTTPStatus.BAD_REQUEST, "guard rejected transition"),
     Code.UNKNOWN_TRANSITION: (HTTPStatus.BAD_REQUEST, "unknown transition"),
     Code.QUARANTINED: (HTTPStatus.BAD_REQUEST, "transition blocked by quarantine"),
@@ -70,35 +79,44 @@ _OWN = {
     Code.INTERNAL: (HTTPStatus.INTERNAL_SERVER_ERROR, "internal error"),
     Code.NOT_IMPLEMENTED: (HTTPStatus.NOT_IMPLEMENTED, "not implemented"),
 }
-"""Codes with a status or an `error` of their own; where v1.0.0 had one, it begins with the same text."""
-_OF_STATE = frozenset(
+"""Lists the codes with their own status or `error` text.
+
+Where v1.0.0 had such an error, the text begins in the same way.
+"""
+_PRECONDITION_CODES = frozenset(
     {
         *(Code.IDEM_KEY_REUSED, Code.UNKNOWN_PROJECT, Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE),
         *(Code.HLC_SKEW, Code.TERMINATED, Code.PAUSED, Code.RECOVERING, Code.NOT_LICENSED, Code.CHART_MISMATCH),
         *(Code.FACT_REFUSED, Code.TOO_MANY_PROJECTS),
     }
 )
-_DEFAULTS = {
+_DEFAULT_STATUS_AND_PHRASE = {
     **dict.fromkeys(Code, (HTTPStatus.BAD_REQUEST, "malformed request")),
-    **dict.fromkeys(_OF_STATE, (HTTPStatus.BAD_REQUEST, "precondition failed")),
-    **dict.fromkeys(CONDITIONS, (HTTPStatus.SERVICE_UNAVAILABLE, "service unavailable")),
+    **dict.fromkeys(_PRECONDITION_CODES, (HTTPStatus.BAD_REQUEST, "precondition failed")),
+    **dict.fromkeys(CLUSTER_CONDITION_CODES, (HTTPStatus.SERVICE_UNAVAILABLE, "service unavailable")),
 }
-STATUS: dict[Code, int] = {code: status for code, (status, _) in (_DEFAULTS | _OWN).items()}
-PHRASES = {code: phrase for code, (_, phrase) in (_DEFAULTS | _OWN).items()}
-"""How an `error` begins."""
+STATUS: dict[Code, int] = {
+    code: status for code, (status, _) in (_DEFAULT_STATUS_AND_PHRASE | _SPECIFIC_STATUS_AND_PHRASE).items()
+}
+ERROR_PHRASE_BY_CODE = {
+    code: phrase for code, (_, phrase) in (_DEFAULT_STATUS_AND_PHRASE | _SPECIFIC_STATUS_AND_PHRASE).items()
+}
+"""Maps each code to the phrase with which the field `error` begins."""
 
-_ADAPTED = {
+_WHOOSH_STATUS_BY_CODE = {
     Code.UNKNOWN_PROJECT: HTTPStatus.NOT_FOUND,
     **dict.fromkeys(
         (Code.GUARD_REJECTED, Code.TERMINATED, Code.QUARANTINED, Code.PAUSED, Code.RECOVERING, Code.NOT_LICENSED),
         HTTPStatus.CONFLICT,
     ),
 }
-"""Refusals that are 400 on SWOOSH's routes, but something else on WHOOSH's: the obstacle may be gone later."""
+"""These refusals have status 400 on SWOOSH's routes, but another status on WHOOSH's, because the obstacle may be
+gone later.
+"""
 
-_SCALED_BY_PRESSURE = CONDITIONS | {Code.RATE_LIMITED}
+_PRESSURE_SCALED_CODES = CLUSTER_CONDITION_CODES | {Code.RATE_LIMITED}
 
-_GUARDS_V1 = {
+_V1_GUARD_FAMILIES = {
     "LicenseOK": frozenset({"license_active", "license_denied", "license_unavailable", "grace_over_or_denied"}),
     "BackbeatOK": frozenset({"window_open", "new_window"}),
     "QuorumOK": frozenset(
@@ -109,33 +127,36 @@ _GUARDS_V1 = {
         {"tools_green", "tools_green_or_unused", "tools_green_or_unused_v2", "tools_pinned_or_unneeded"}
     ),
 }
-_GATES_V1 = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
+_V1_GUARD_BY_GATE_CODE = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
 
 
-def guards_v1(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
-    """The five booleans of v1.0.0: false if a guard of that family refused, or its gate was closed."""
+def compute_v1_guard_flags(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
+    """Compute the five guard booleans of v1.0.0.
+
+    Each is false if a guard of its family refused, or its gate was closed.
+    """
     failed = {outcome.name for outcome in outcomes if not outcome.ok}
-    closed = None if code is None else _GATES_V1.get(code)
-    return {name: not (guards & failed) and name != closed for name, guards in _GUARDS_V1.items()}
+    closed = None if code is None else _V1_GUARD_BY_GATE_CODE.get(code)
+    return {name: not (guards & failed) and name != closed for name, guards in _V1_GUARD_FAMILIES.items()}
 
 
 # --- documents --------------------------------------------------------------------------------------------------------
 
 
-def document(answer: Answer) -> tuple[int, dict[str, Any]]:
-    """Status and body for one answer of the node."""
+def build_status_and_body(answer: Answer) -> tuple[int, dict[str, Any]]:
+    """Return the HTTP status and the body for one outcome."""
     match answer:
         case Accepted():
-            return HTTPStatus.OK, _accepted(answer)
+            return HTTPStatus.OK, _build_accepted_body(answer)
         case FactAccepted():
             return HTTPStatus.OK, {"success": True, **msgspec.structs.asdict(answer)}
         case Refused(code=code):
-            return STATUS[code], _refused(answer)
+            return STATUS[code], _build_refusal_body(answer)
         case Unavailable(code=code, admitted=admitted, reason=reason):
-            return STATUS[code], {**_refused(Refused(code, (reason,))), "admitted": admitted}
+            return STATUS[code], {**_build_refusal_body(Refused(code, (reason,))), "admitted": admitted}
 
 
-def _accepted(answer: Accepted) -> dict[str, Any]:
+def _build_accepted_body(answer: Accepted) -> dict[str, Any]:
     body = {
         "success": True,
         "state_hash": answer.state_post_hash,
@@ -151,17 +172,17 @@ def _accepted(answer: Accepted) -> dict[str, Any]:
         "state_post_hash": answer.state_post_hash,
         "record_hash": answer.record_hash,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": guards_v1(answer.guard_outcomes),
+        "guards_v1": compute_v1_guard_flags(answer.guard_outcomes),
         "decision": answer.decision,
     }
     return body if answer.changes is None else {**body, "changes": answer.changes}
 
 
-def _refused(answer: Refused) -> dict[str, Any]:
+def _build_refusal_body(answer: Refused) -> dict[str, Any]:
     advice = ADVICE[answer.code]
     body = {
         "success": False,
-        "error": ": ".join((PHRASES[answer.code], *answer.reasons[:1])),
+        "error": ": ".join((ERROR_PHRASE_BY_CODE[answer.code], *answer.reasons[:1])),
         "code": answer.code,
         "failing_guard": answer.failing_guard,
         "reasons": answer.reasons,
@@ -171,7 +192,7 @@ def _refused(answer: Refused) -> dict[str, Any]:
         "retryable": advice.retryable,
         "help": advice.do,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": guards_v1(answer.guard_outcomes, answer.code),
+        "guards_v1": compute_v1_guard_flags(answer.guard_outcomes, answer.code),
     }
     if answer.findings:
         body["findings"] = answer.findings
@@ -179,7 +200,7 @@ def _refused(answer: Refused) -> dict[str, Any]:
         body["part_hash"] = answer.part_hash
     if answer.opens_in_ms is not msgspec.UNSET:
         body["opens_in_ms"] = answer.opens_in_ms
-        if answer.failing_guard in _GUARDS_V1["BackbeatOK"]:
+        if answer.failing_guard in _V1_GUARD_FAMILIES["BackbeatOK"]:
             body["help"] = "Wait until the window opens, as Retry-After says, and then try again."
     return body if answer.record is None else {**body, "record": answer.record}
 
@@ -187,249 +208,293 @@ def _refused(answer: Refused) -> dict[str, Any]:
 # --- responses --------------------------------------------------------------------------------------------------------
 
 
-def respond(answer: Answer) -> web.Response:
-    """The response for one answer of the node."""
-    status, body = document(answer)
-    return _json(status, body, headers(answer))
+def build_outcome_response(answer: Answer) -> web.Response:
+    """Build the HTTP response for one outcome."""
+    status, body = build_status_and_body(answer)
+    return _build_json_response(status, body, build_outcome_headers(answer))
 
 
-def accepted_later(answer: Accepted) -> web.Response:
-    """The response to `respond-async` (RFC 7240): the same answer with status 202. Like the 200, it is sent only after
-    commit.
+def build_async_accepted_response(answer: Accepted) -> web.Response:
+    """Build the response to `respond-async` (RFC 7240), which has the usual body and status 202.
+
+    Like the 200, it is sent only after the commit.
     """
-    further = {"Location": result_path(answer.idem_key, answer.project), "Preference-Applied": "respond-async"}
-    return _json(HTTPStatus.ACCEPTED, _accepted(answer), headers(answer) | further)
+    further = {"Location": build_result_path(answer.idem_key, answer.project), "Preference-Applied": "respond-async"}
+    return _build_json_response(
+        HTTPStatus.ACCEPTED, _build_accepted_body(answer), build_outcome_headers(answer) | further
+    )
 
 
-def for_whoosh(answer: Answer, says: Mapping[str, Any], *, created: bool) -> web.Response:
-    """The response on a route of WHOOSH, whose callers expect 201, 404 and 409. `says` holds the fields that they read.
+def build_whoosh_response(answer: Answer, says: Mapping[str, Any], *, created: bool) -> web.Response:
+    """Build the response for a route of WHOOSH, whose callers expect 201, 404 and 409.
+
+    `says` holds the fields that they read.
 
     If something cannot be created because it exists, the status is 409.
     """
-    status, body = document(answer)
+    status, body = build_status_and_body(answer)
     if isinstance(answer, Accepted):
         first = created and not answer.duplicate
-        return _json(HTTPStatus.CREATED if first else HTTPStatus.OK, {**body, **says}, headers(answer))
+        return _build_json_response(
+            HTTPStatus.CREATED if first else HTTPStatus.OK, {**body, **says}, build_outcome_headers(answer)
+        )
     if isinstance(answer, Refused) and status == HTTPStatus.BAD_REQUEST:
         status = (
-            HTTPStatus.CONFLICT if created and answer.code is Code.WRONG_PHASE else _ADAPTED.get(answer.code, status)
+            HTTPStatus.CONFLICT
+            if created and answer.code is Code.WRONG_PHASE
+            else _WHOOSH_STATUS_BY_CODE.get(answer.code, status)
         )
-    return _json(status, body, headers(answer))
+    return _build_json_response(status, body, build_outcome_headers(answer))
 
 
-def outcomes(answers: list[Answer], *, lines: bool) -> web.Response:
-    """The answers of a batch in order, each with the `status` that it would have had alone."""
-    documents = [{"status": status, **body} for status, body in map(document, answers)]
-    return ndjson(map(msgspec.json.encode, documents)) if lines else ok({"outcomes": documents})
+def build_batch_response(answers: list[Answer], *, lines: bool) -> web.Response:
+    """Build the response with a batch's outcomes in order. Each has the `status` that it would have had alone."""
+    documents = [{"status": status, **body} for status, body in map(build_status_and_body, answers)]
+    return (
+        build_ndjson_response(map(msgspec.json.encode, documents))
+        if lines
+        else build_ok_response({"outcomes": documents})
+    )
 
 
-def ok(body: Mapping[str, Any], headers: Mapping[str, str] | None = None) -> web.Response:
-    """A read that succeeded."""
-    return _json(HTTPStatus.OK, body, headers)
+def build_ok_response(body: Mapping[str, Any], headers: Mapping[str, str] | None = None) -> web.Response:
+    """Build a 200 response with a JSON body."""
+    return _build_json_response(HTTPStatus.OK, body, headers)
 
 
-def ignored(reason: str) -> web.Response:
-    """An event needs nothing to be done, which is not an error."""
-    return ok({"success": True, "ignored": True, "reason": reason})
+def build_ignored_response(reason: str) -> web.Response:
+    """Build a success response for an event that needs no action."""
+    return build_ok_response({"success": True, "ignored": True, "reason": reason})
 
 
-def queued(reason: str) -> web.Response:
-    """An event was accepted and waits to be processed."""
-    return _json(HTTPStatus.ACCEPTED, {"success": True, "ignored": False, "reason": reason})
+def build_queued_response(reason: str) -> web.Response:
+    """Build a 202 response for an event that was accepted and waits to be processed."""
+    return _build_json_response(HTTPStatus.ACCEPTED, {"success": True, "ignored": False, "reason": reason})
 
 
-def ndjson(lines: Any) -> web.Response:
-    """Encoded documents, one per line."""
+def build_ndjson_response(lines: Any) -> web.Response:
+    """Build a response with one encoded document per line."""
     body = b"".join(line + b"\n" for line in lines)
-    return web.Response(body=body, content_type=NDJSON)
+    return web.Response(body=body, content_type=NDJSON_MEDIA_TYPE)
 
 
-def created(body: Mapping[str, Any]) -> web.Response:
-    """Something other than a transition was created."""
-    return _json(HTTPStatus.CREATED, body)
+def build_created_response(body: Mapping[str, Any]) -> web.Response:
+    """Build a 201 response for something that was created without a transition."""
+    return _build_json_response(HTTPStatus.CREATED, body)
 
 
-def conflict(reason: str, **extra: Any) -> web.Response:
-    """A request on a route of WHOOSH contradicts the current state, so nothing was proposed."""
-    return _json(HTTPStatus.CONFLICT, {**_refused(Refused(Code.GUARD_REJECTED, (reason,))), **extra})
+def build_conflict_response(reason: str, **extra: Any) -> web.Response:
+    """Build a 409 response for a request on a WHOOSH route that contradicts the current state, so that nothing was
+    proposed.
+    """
+    return _build_json_response(
+        HTTPStatus.CONFLICT, {**_build_refusal_body(Refused(Code.GUARD_REJECTED, (reason,))), **extra}
+    )
 
 
-def refuse(code: Code, *reasons: str, **extra: Any) -> web.Response:
-    """A refusal that concerns no proposal; `extra` adds fields to the body."""
-    body = {**_refused(Refused(code, reasons)), **extra}
-    return _json(STATUS[code], body, headers(Refused(code, reasons)))
+def build_refusal_response(code: Code, *reasons: str, **extra: Any) -> web.Response:
+    """Build the response for a refusal that concerns no proposal. `extra` adds fields to the body."""
+    body = {**_build_refusal_body(Refused(code, reasons)), **extra}
+    return _build_json_response(STATUS[code], body, build_outcome_headers(Refused(code, reasons)))
 
 
-CODE = web.ResponseKey("code", str)
-"""Where a response holds the code of its refusal, for the metrics."""
+REFUSAL_CODE_KEY = web.ResponseKey("code", str)
+"""A response stores its refusal code under this key, for the metrics."""
 
 
-IS_OURS = web.ResponseKey("is_ours", bool)
-"""Set if a 404 is about a part of something that SWOOSH holds, such as a role of its council. Such a request must not
-be passed on to WHOOSH, or both systems would decide about the same thing."""
+IS_AUTHORITATIVE_404_KEY = web.ResponseKey("is_ours", bool)
+"""This is set if a 404 concerns a part of something that SWOOSH stores, such as a role of its council.
+
+Such a request must not be forwarded to WHOOSH, or both systems would decide about the same thing.
+"""
 
 
-def missing_part(reason: str, **extra: Any) -> web.Response:
-    """A 404 about a part of something that SWOOSH holds."""
-    response = refuse(Code.NOT_FOUND, reason, **extra)
-    response[IS_OURS] = True
+def build_authoritative_404(reason: str, **extra: Any) -> web.Response:
+    """Build a 404 response about a missing part of something that SWOOSH stores."""
+    response = build_refusal_response(Code.NOT_FOUND, reason, **extra)
+    response[IS_AUTHORITATIVE_404_KEY] = True
     return response
 
 
-def loggable(response: web.StreamResponse) -> dict[str, Any]:
-    """The facts of a refusal for the log. Empty if the response is no refusal, or only asks the caller to come back
-    later.
+def extract_refusal_log_fields(response: web.StreamResponse) -> dict[str, Any]:
+    """Return the fields of a refusal for the log.
+
+    Return an empty dict if the response is no refusal, or only asks the caller to retry later.
     """
     body = response.body if isinstance(response, web.Response) else None
     if response.status < HTTPStatus.BAD_REQUEST or not isinstance(body, bytes):
         return {}
-    said = msgspec.json.decode(body)
-    return {} if said["retryable"] else {"status": response.status, "code": said["code"], "reason": said["error"]}
+    fields = msgspec.json.decode(body)
+    return {} if fields["retryable"] else {"status": response.status, "code": fields["code"], "reason": fields["error"]}
 
 
-def unserved(error: str, reason: str, contact: str) -> web.Response:
-    """A route that WHOOSH had and SWOOSH has not, in the error format of v1.0.0. `contact` says what to use instead."""
-    body = _refused(Refused(Code.NOT_IMPLEMENTED, (reason,), ""))
-    return _json(HTTPStatus.NOT_IMPLEMENTED, {**body, "error": error, "reason": reason, "contact": f"use {contact}"})
+def build_not_implemented_response(error: str, reason: str, contact: str) -> web.Response:
+    """Build a 501 response, in the error format of v1.0.0, for a route that WHOOSH had and SWOOSH lacks.
+
+    `contact` names the alternative.
+    """
+    body = _build_refusal_body(Refused(Code.NOT_IMPLEMENTED, (reason,), ""))
+    return _build_json_response(
+        HTTPStatus.NOT_IMPLEMENTED, {**body, "error": error, "reason": reason, "contact": f"use {contact}"}
+    )
 
 
-def denied(code: Code, reason: str, do: str, challenge: str) -> web.Response:
-    """A caller that is unknown or lacks the permission. `do` says what to do about it."""
-    response = refuse(code, reason, help=do)
+def build_denied_response(code: Code, reason: str, do: str, challenge: str) -> web.Response:
+    """Build the response for a caller that is unknown or lacks the permission. `do` says how to fix that."""
+    response = build_refusal_response(code, reason, help=do)
     if response.status == HTTPStatus.UNAUTHORIZED:
         response.headers["WWW-Authenticate"] = challenge
     return response
 
 
-FAILED = "the node failed while it handled the request; its log has the traceback"
+HANDLER_FAILED_MESSAGE = "the node failed while it handled the request; its log has the traceback"
 
 
-def internal(request: web.BaseRequest) -> web.Response:
-    """A handler failed, which is a bug. If it was a write, its outcome is unknown."""
-    answer = failure(request.method)
-    _, body = document(answer)
-    return _json(HTTPStatus.INTERNAL_SERVER_ERROR, body, headers(answer))
+def build_internal_error_response(request: web.BaseRequest) -> web.Response:
+    """Build the 500 response for a handler that failed, which is a bug. The outcome of a write is then unknown."""
+    answer = build_handler_failure(request.method)
+    _, body = build_status_and_body(answer)
+    return _build_json_response(HTTPStatus.INTERNAL_SERVER_ERROR, body, build_outcome_headers(answer))
 
 
-def failure(method: str) -> Refused | Unavailable:
-    """What a caller learns when a handler failed."""
-    return Refused(Code.INTERNAL, (FAILED,)) if method in READS else unknown(FAILED)
-
-
-def absent(project: str, genesis_hash: str) -> web.Response:
-    """A read of a project that does not exist. Its state hash is that of genesis."""
-    reason = f"no project {project!r} exists; its state_hash is that of genesis"
-    refused = Refused(Code.UNKNOWN_PROJECT, (reason,), project=project, head=genesis_hash)
-    return _json(HTTPStatus.NOT_FOUND, {**_refused(refused), "genesis_hash": genesis_hash})
-
-
-def cold(missing: list[str]) -> web.Response:
-    """The node has started but not caught up yet."""
-    waiting = not_admitted(Code.COLD, "; ".join(missing))
-    status, body = document(waiting)
-    return _json(status, {"status": "cold", "missing": missing, **body}, headers(waiting))
-
-
-def not_modified(etag: str) -> web.Response:
-    """The reader already has this state."""
-    return web.Response(status=HTTPStatus.NOT_MODIFIED, headers={"ETag": etag})
-
-
-def probe(holds: bool, reason: str) -> web.Response:
-    """The answer to a load balancer: 200 or 503, and one line of text."""
-    if holds:
-        return web.Response(status=HTTPStatus.OK, text=reason + "\n")
-    return web.Response(
-        status=HTTPStatus.SERVICE_UNAVAILABLE, text=reason + "\n", headers={"Retry-After": str(RETRY_AFTER_S)}
+def build_handler_failure(method: str) -> Refused | Unavailable:
+    """Return the outcome that a caller gets when a handler has failed."""
+    return (
+        Refused(Code.INTERNAL, (HANDLER_FAILED_MESSAGE,))
+        if method in READ_METHODS
+        else build_unknown_outcome(HANDLER_FAILED_MESSAGE)
     )
 
 
-def no_content() -> web.Response:
-    """The request was accepted, and the response has no body."""
+def build_unknown_project_response(project: str, genesis_hash: str) -> web.Response:
+    """Build the 404 response to a read of a project that does not exist. It gives the genesis hash as the state
+    hash.
+    """
+    reason = f"no project {project!r} exists; its state_hash is that of genesis"
+    refused = Refused(Code.UNKNOWN_PROJECT, (reason,), project=project, head=genesis_hash)
+    return _build_json_response(HTTPStatus.NOT_FOUND, {**_build_refusal_body(refused), "genesis_hash": genesis_hash})
+
+
+def build_catching_up_response(missing: list[str]) -> web.Response:
+    """Build the response of a node that has started but has not caught up yet."""
+    waiting = build_not_admitted(Code.COLD, "; ".join(missing))
+    status, body = build_status_and_body(waiting)
+    return _build_json_response(status, {"status": "cold", "missing": missing, **body}, build_outcome_headers(waiting))
+
+
+def build_not_modified_response(etag: str) -> web.Response:
+    """Build a 304 response for a reader that already has this state."""
+    return web.Response(status=HTTPStatus.NOT_MODIFIED, headers={"ETag": etag})
+
+
+def build_probe_response(holds: bool, reason: str) -> web.Response:
+    """Build the response to a load balancer's probe, with status 200 or 503 and one line of text."""
+    if holds:
+        return web.Response(status=HTTPStatus.OK, text=reason + "\n")
+    return web.Response(
+        status=HTTPStatus.SERVICE_UNAVAILABLE, text=reason + "\n", headers={"Retry-After": str(RETRY_AFTER_SECONDS)}
+    )
+
+
+def build_no_content_response() -> web.Response:
+    """Build a 204 response, which has no body."""
     return web.Response(status=HTTPStatus.NO_CONTENT)
 
 
-def options(*methods: str) -> web.Response:
-    """The methods that a path takes."""
+def build_options_response(*methods: str) -> web.Response:
+    """Build the response that lists the methods which a path allows."""
     return web.Response(status=HTTPStatus.OK, headers={"Allow": ", ".join(methods)})
 
 
-def preflight(methods: frozenset[str], headers: str) -> web.Response:
-    """The methods and headers that pages of another origin may use; browsers may cache this for ten minutes."""
-    said = {"Access-Control-Allow-Methods": ", ".join(sorted(methods)), "Access-Control-Allow-Headers": headers}
-    return web.Response(status=HTTPStatus.NO_CONTENT, headers={**said, "Access-Control-Max-Age": "600"})
+def build_preflight_response(methods: frozenset[str], headers: str) -> web.Response:
+    """Build the response that lists the methods and headers which pages of another origin may use.
+
+    Browsers may cache it for ten minutes.
+    """
+    cors_headers = {"Access-Control-Allow-Methods": ", ".join(sorted(methods)), "Access-Control-Allow-Headers": headers}
+    return web.Response(status=HTTPStatus.NO_CONTENT, headers={**cors_headers, "Access-Control-Max-Age": "600"})
 
 
-def methods_of(error: BaseException | None) -> frozenset[str]:
-    """The methods that a path takes if the router refused only the method; empty if the path does not exist."""
+def get_allowed_methods(error: BaseException | None) -> frozenset[str]:
+    """Return the methods that a path allows, if the router refused only the method.
+
+    Return an empty set if the path does not exist.
+    """
     return frozenset(error.allowed_methods) if isinstance(error, web.HTTPMethodNotAllowed) else frozenset()
 
 
-def routing(error: web.HTTPException, path: str) -> web.Response:
-    """The path does not exist, or does not take this method."""
+def build_routing_error_response(error: web.HTTPException, path: str) -> web.Response:
+    """Build the response for a path that does not exist or does not allow this method."""
     if isinstance(error, web.HTTPMethodNotAllowed):
         allowed = ", ".join(sorted(error.allowed_methods))
-        body = _refused(Refused(Code.NOT_FOUND, (f"{path} takes {allowed}, not {error.method}",)))
-        return _json(HTTPStatus.METHOD_NOT_ALLOWED, body, {"Allow": allowed})
-    return refuse(Code.NOT_FOUND, f"nothing is served at {path[:200]}")
+        body = _build_refusal_body(Refused(Code.NOT_FOUND, (f"{path} takes {allowed}, not {error.method}",)))
+        return _build_json_response(HTTPStatus.METHOD_NOT_ALLOWED, body, {"Allow": allowed})
+    return build_refusal_response(Code.NOT_FOUND, f"nothing is served at {path[:200]}")
 
 
-def peer_answers(body: bytes) -> web.Response:
-    """The answer to another member. For forwarded items it contains one verdict each."""
+def build_peer_response(body: bytes) -> web.Response:
+    """Build the msgpack response to another member. For forwarded items, the body contains one outcome each."""
     return web.Response(status=HTTPStatus.OK, body=body, content_type="application/msgpack")
 
 
-def timeout_head(seconds: float) -> bytes:
-    """The raw response if the headers of a request did not arrive in time. No handler saw the request."""
+def encode_header_timeout_response(seconds: float) -> bytes:
+    """Encode the raw response for a request whose headers did not arrive in time. No handler has seen the request."""
     reason = f"the request's headers took longer than {seconds:g} s"
-    return _last_response(HTTPStatus.REQUEST_TIMEOUT, Refused(Code.TOO_SLOW, (reason,)))
+    return _encode_closing_response(HTTPStatus.REQUEST_TIMEOUT, Refused(Code.TOO_SLOW, (reason,)))
 
 
-def needs_tls() -> bytes:
-    """The raw response to plain HTTP on a port that takes only TLS. No handler saw the request."""
+def encode_tls_required_response() -> bytes:
+    """Encode the raw response to plain HTTP on a port that accepts only TLS. No handler has seen the request."""
     reason = "this node does not serve plain HTTP (http.plain_http); use https:// with the same host and port"
-    return _last_response(HTTPStatus.BAD_REQUEST, Refused(Code.MALFORMED, (reason,)))
+    return _encode_closing_response(HTTPStatus.BAD_REQUEST, Refused(Code.MALFORMED, (reason,)))
 
 
-def _last_response(status: HTTPStatus, refused: Refused) -> bytes:
-    body = msgspec.json.encode(_refused(refused))
+def _encode_closing_response(status: HTTPStatus, refused: Refused) -> bytes:
+    body = msgspec.json.encode(_build_refusal_body(refused))
     head = (
         f"HTTP/1.1 {status} {status.phrase}\r\n"
-        f"Content-Type: {JSON}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n"
+        f"Content-Type: {JSON_MEDIA_TYPE}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n"
     )
     return head.encode() + body
 
 
-def can_repeat(response: web.StreamResponse, size: int) -> TypeGuard[web.Response]:
-    """Whether another reader may get the same: a read succeeded, and its answer is whole and not longer than `size`."""
+def is_cacheable(response: web.StreamResponse, size: int) -> TypeGuard[web.Response]:
+    """Return whether the response can be reused for another reader.
+
+    It must have status 200 and a complete body of at most `size` bytes.
+    """
     body = response.body if isinstance(response, web.Response) else None
     return response.status == HTTPStatus.OK and isinstance(body, bytes) and len(body) <= size
 
 
-def copy(response: web.Response) -> web.Response:
-    """The same response for another reader."""
+def copy_response(response: web.Response) -> web.Response:
+    """Copy a response for another reader."""
     return web.Response(status=response.status, body=response.body, headers=response.headers)
 
 
-def _json(status: int, body: Mapping[str, Any], headers: Mapping[str, str] | None = None) -> web.Response:
-    response = web.Response(status=status, body=msgspec.json.encode(body), content_type=JSON, headers=headers)
+def _build_json_response(
+    status: int, body: Mapping[str, Any], headers: Mapping[str, str] | None = None
+) -> web.Response:
+    response = web.Response(
+        status=status, body=msgspec.json.encode(body), content_type=JSON_MEDIA_TYPE, headers=headers
+    )
     if "code" in body:
-        response[CODE] = body["code"]
+        response[REFUSAL_CODE_KEY] = body["code"]
     if status in (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.REQUEST_ENTITY_TOO_LARGE):
         response.force_close()  # the rest of the body may still be on its way
     return response
 
 
-def headers(answer: Answer) -> dict[str, str]:
-    """The headers for an answer."""
+def build_outcome_headers(answer: Answer) -> dict[str, str]:
+    """Return the HTTP headers for an outcome."""
     if isinstance(answer, Accepted):
-        return {INDEX: str(answer.index), STATE_HASH: answer.state_post_hash}
+        return {INDEX_HEADER: str(answer.index), STATE_HASH_HEADER: answer.state_post_hash}
     if isinstance(answer, Unavailable):
         return {"Retry-After": str(max(1, answer.retry_after_s))}
     if isinstance(answer, Refused):
-        head = {STATE_HASH: answer.head} if answer.head else {}
-        if answer.code in CONDITIONS:
-            return head | {"Retry-After": str(RETRY_AFTER_S)}
+        head = {STATE_HASH_HEADER: answer.head} if answer.head else {}
+        if answer.code in CLUSTER_CONDITION_CODES:
+            return head | {"Retry-After": str(RETRY_AFTER_SECONDS)}
         if answer.opens_in_ms is not msgspec.UNSET:
             return head | {"Retry-After": str(max(1, ceil(answer.opens_in_ms / 1000)))}
         if STATUS[answer.code] == HTTPStatus.UNAUTHORIZED:
@@ -438,27 +503,29 @@ def headers(answer: Answer) -> dict[str, str]:
     return {}
 
 
-def apply_pressure(response: web.StreamResponse, percent: int) -> None:
-    """Make the wait that a busy or unavailable cluster asks for longer by a percentage."""
-    if response.get(CODE) in _SCALED_BY_PRESSURE and (seconds := response.headers.get("Retry-After")):
+def scale_retry_after(response: web.StreamResponse, percent: int) -> None:
+    """Lengthen the `Retry-After` of a busy or unavailable cluster by a percentage."""
+    if response.get(REFUSAL_CODE_KEY) in _PRESSURE_SCALED_CODES and (seconds := response.headers.get("Retry-After")):
         response.headers["Retry-After"] = str(int(seconds) + round(int(seconds) * percent / 100))
 
 
-def succeeded(status: int) -> bool:
-    """Whether the reply of another member contains answers."""
+def is_ok_status(status: int) -> bool:
+    """Return whether the status is 200, as in a member's reply that contains outcomes."""
     return status == HTTPStatus.OK
 
 
-def is_missing(status: int) -> bool:
-    """Whether an outside system has no such thing."""
+def is_not_found_status(status: int) -> bool:
+    """Return whether an outside system has responded with 404."""
     return status == HTTPStatus.NOT_FOUND
 
 
-def file(data: bytes, media: str, headers: Mapping[str, str]) -> web.Response:
-    """A file of the page for browsers."""
+def build_file_response(data: bytes, media: str, headers: Mapping[str, str]) -> web.Response:
+    """Build the response with a static file of the web page."""
     return web.Response(body=data, content_type=media, charset="utf-8", headers=headers)
 
 
-def record(data: bytes | AsyncIterator[bytes], headers: Mapping[str, str] | None = None) -> web.Response:
-    """A document that is already encoded, whole or in slices."""
-    return web.Response(status=HTTPStatus.OK, body=data, content_type=JSON, headers=headers)
+def build_encoded_json_response(
+    data: bytes | AsyncIterator[bytes], headers: Mapping[str, str] | None = None
+) -> web.Response:
+    """Build a 200 response from JSON that is already encoded, either whole or in slices."""
+    return web.Response(status=HTTPStatus.OK, body=data, content_type=JSON_MEDIA_TYPE, headers=headers)

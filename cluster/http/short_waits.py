@@ -1,8 +1,8 @@
-"""Limits how many writes a node has in progress whose callers hardly wait for them.
+"""Limits how many writes with a short `Prefer: wait` a node has in progress.
 
-A caller that waits for its outcome sends requests only as fast as the cluster decides them. On a busy node, one that
-asks for a short wait with `Prefer: wait` is refused first and sends again. A flood of such requests would make the node
-verify many more proposals than it can decide. So beyond this limit the preference is ignored, as RFC 7240 allows.
+A caller that waits for its outcome sends requests only as fast as the cluster decides them. On a busy node, a caller
+that asks for a short wait is refused first and sends again. A flood of such requests would make the node verify many
+more proposals than it can decide. So beyond this limit the preference is ignored, as RFC 7240 allows.
 """
 
 from __future__ import annotations
@@ -14,19 +14,23 @@ from aiohttp import web
 
 from cluster.http.request import RequestContext
 
-SHORT_SECONDS = 5.0
-"""A queue refuses what would wait for more than four seconds, so a longer wait ends with the outcome."""
+SHORT_WAIT_THRESHOLD_SECONDS = 5.0
+"""A queue refuses proposals that would wait for more than four seconds, so a wait of at least this length ends with
+the outcome.
+"""
 SHORT_WAITS_MAX = 8
 
 
-class ShortWaits:
-    """The writes of one listener that have a short wait. Those over the limit get ``usual_seconds``."""
+class ShortWaitLimiter:
+    """Limits the writes of one listener that have a short wait. Writes over the limit get a wait of
+    ``usual_seconds``.
+    """
 
     def __init__(self, usual_seconds: float) -> None:
         self._usual_seconds, self._count = usual_seconds, 0
 
     @contextmanager
-    def counted(self, context: RequestContext) -> Iterator[None]:
+    def limit_short_wait(self, context: RequestContext) -> Iterator[None]:
         """Count a request with a short wait while the block runs, or give it the usual wait if there are too many."""
         is_granted = self._count < SHORT_WAITS_MAX
         if not is_granted:
@@ -38,4 +42,4 @@ class ShortWaits:
             self._count -= is_granted
 
 
-SHORT_WAITS = web.AppKey("short_waits", ShortWaits)
+SHORT_WAIT_LIMITER = web.AppKey("short_waits", ShortWaitLimiter)

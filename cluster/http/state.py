@@ -1,6 +1,6 @@
-"""Reads of state: `GET /state`, `GET /projects`.
+"""Serves the reads of state, `GET /state` and `GET /projects`.
 
-The answer has the hashed values under the hashed names, so a reader can recompute every hash. Only committed state is
+The response has the hashed values under the hashed names, so a reader can recompute every hash. Only committed state is
 shown. A large state is written in slices, and other requests are served in between. Since states are immutable, all
 slices show the same state.
 """
@@ -16,17 +16,17 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import earlier, responses
-from cluster.http.project_status import status_fields
+from cluster.http.project_status import build_status_fields
 from cluster.http.request import (
     LINEARIZABLE,
-    NODE,
-    as_of,
-    consistent,
-    context_of,
-    existing,
-    number,
-    project_of,
-    provenance,
+    NODE_APP_KEY,
+    build_node_provenance,
+    build_read_provenance,
+    get_request_context,
+    parse_int_parameter,
+    parse_project_parameter,
+    require_existing_project,
+    wait_for_consistency,
 )
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock
@@ -37,59 +37,61 @@ from swoosh.proposal import CLUSTER, project_id
 
 routes = web.RouteTableDef()
 
-CONTROL = "Control"
-PAGE = 50
-PAGE_MAX = 200
+CONTROL_REGION_NAME = "Control"
+DEFAULT_PAGE_SIZE = 50
+PAGE_SIZE_MAX = 200
 SLICE_BYTES = 64 * 1024
-"""How much is written before other requests get a turn: about a millisecond of work."""
-ENCODED_MAX = 256
-"""How many encoded states are kept. Each is shorter than a slice, so together they take at most 16 MiB."""
+"""This many bytes are written before other requests get a turn, which takes about a millisecond."""
+CACHED_STATES_MAX = 256
+"""At most this many encoded states are cached. Each is shorter than a slice, so together they take at most 16 MiB."""
 
 
-class Encoded(NamedTuple):
-    """The part of an answer to `GET /state` that depends only on the state and the projection."""
+class EncodedState(NamedTuple):
+    """Holds the part of a `GET /state` body that depends only on the state and the projection."""
 
     state_hash: str
     text: bytes
 
 
-ENCODED: web.AppKey[dict[tuple[str, str], Encoded]] = web.AppKey("encoded_states")
-"""The last encoded state, by project and projection."""
+ENCODED_STATE_CACHE: web.AppKey[dict[tuple[str, str], EncodedState]] = web.AppKey("encoded_states")
+"""Caches the last encoded state for each project and projection."""
 
 
 @routes.get("/state")
 async def get_state(request: web.Request) -> web.Response:
-    """The regions of one project (Brief §5): all, or those listed in `projection`."""
-    node = request.app[NODE]
-    wanted_id = project_of(request)
-    names = _projection(request.query.get("projection", ""), wanted_id)
-    await consistent(request)
+    """Respond with the regions of one project (Brief §5), either all or those listed in `projection`."""
+    node = request.app[NODE_APP_KEY]
+    wanted_id = parse_project_parameter(request)
+    names = _parse_projection(request.query.get("projection", ""), wanted_id)
+    await wait_for_consistency(request)
     if "at" in request.query:
-        seen = await earlier.see(request, wanted_id, earlier.place_of(request, "at"))
-        index, found = seen.index, seen.project
+        past_state = await earlier.read_past_project(request, wanted_id, earlier.parse_log_position(request, "at"))
+        index, found = past_state.index, past_state.project
     else:
         index, found = node.machine.position.index, node.machine.project(wanted_id)
-    project = existing(found, wanted_id)
-    said = headers(project)
-    if (tags := request.headers.get("If-None-Match")) and _matches(tags, project.state_hash):
-        return responses.not_modified(said["ETag"])
-    head = _head(node, project, index, context_of(request).consistency)
-    return responses.record(_body(request.app, head, project, names), said)
+    project = require_existing_project(found, wanted_id)
+    response_headers = build_state_headers(project)
+    if (tags := request.headers.get("If-None-Match")) and _matches_etag(tags, project.state_hash):
+        return responses.build_not_modified_response(response_headers["ETag"])
+    head = _encode_state_prefix(node, project, index, get_request_context(request).consistency)
+    return responses.build_encoded_json_response(
+        _encode_state_body(request.app, head, project, names), response_headers
+    )
 
 
-def headers(project: state.Project) -> dict[str, str]:
-    """The response headers that name a project's state."""
-    return {"ETag": f'W/"{project.state_hash}"', responses.STATE_HASH: project.state_hash}
+def build_state_headers(project: state.Project) -> dict[str, str]:
+    """Return the response headers that identify a project's state."""
+    return {"ETag": f'W/"{project.state_hash}"', responses.STATE_HASH_HEADER: project.state_hash}
 
 
-def _head(node: Node, project: state.Project, index: int, consistency: str) -> bytes:
-    """The beginning of the JSON of a state: who answers, and as of which log index."""
+def _encode_state_prefix(node: Node, project: state.Project, index: int, consistency: str) -> bytes:
+    """Encode the beginning of a state's JSON, which names the responding node and the log index."""
     head = {
         "project": project.id,
         "state_hash": project.state_hash,
         "hash": project.state_hash,
         "hlc_last": project.regions.hlc_last.hlc,
-        **as_of(node, consistency),
+        **build_node_provenance(node, consistency),
         "index": index,
     }
     if consistency != LINEARIZABLE:
@@ -97,38 +99,44 @@ def _head(node: Node, project: state.Project, index: int, consistency: str) -> b
     return msgspec.json.encode(head)[:-1] + b","
 
 
-def _body(
+def _encode_state_body(
     app: web.Application, head: bytes, project: state.Project, names: Sequence[str]
 ) -> bytes | AsyncIterator[bytes]:
-    """The JSON of a state. Encoding it is most of the work of a read, so a short one is kept for the next reader."""
-    cache, key = app[ENCODED], (project.id, ",".join(names))
+    """Encode a state as JSON. Encoding is most of the work of a read, so cache a short result for the next reader."""
+    cache, key = app[ENCODED_STATE_CACHE], (project.id, ",".join(names))
     known = cache.get(key)
     if known is not None and known.state_hash == project.state_hash:
         return head + known.text
-    body = sliced(app[NODE].clock, chain((head,), _pieces(project, names or _shown(project.regions))))
+    body = build_sliced_body(
+        app[NODE_APP_KEY].clock,
+        chain((head,), _encode_state_chunks(project, names or _list_default_regions(project.regions))),
+    )
     if isinstance(body, bytes):
-        cache[key] = Encoded(project.state_hash, body[len(head) :])
-        if len(cache) > ENCODED_MAX:
+        cache[key] = EncodedState(project.state_hash, body[len(head) :])
+        if len(cache) > CACHED_STATES_MAX:
             del cache[next(iter(cache))]
     return body
 
 
-def _shown(regions: state.Regions) -> list[str]:
-    """The regions of an answer that names none: those that the state hash covers, and what is derived from them."""
-    names = state.SERVED[type(regions)]
-    shown = [names[name] for name in state.in_use(regions)]
-    return [*shown, CONTROL] if isinstance(regions, state.ProjectRegions) else shown
+def _list_default_regions(regions: state.Regions) -> list[str]:
+    """Return the regions to show if the query names none.
+
+    They are those that the state hash covers, and the region derived from them.
+    """
+    names = state.SERVED_REGION_NAMES[type(regions)]
+    shown = [names[name] for name in state.get_regions_in_use(regions)]
+    return [*shown, CONTROL_REGION_NAME] if isinstance(regions, state.ProjectRegions) else shown
 
 
-def _known(kind: type[object]) -> list[str]:
-    return [*state.SERVED[kind].values(), *([CONTROL] if kind is state.ProjectRegions else [])]
+def _list_known_regions(kind: type[object]) -> list[str]:
+    return [*state.SERVED_REGION_NAMES[kind].values(), *([CONTROL_REGION_NAME] if kind is state.ProjectRegions else [])]
 
 
-def _projection(text: str, project: str) -> list[str]:
-    """The regions in a comma-separated list. Case does not matter."""
+def _parse_projection(text: str, project: str) -> list[str]:
+    """Parse a comma-separated list of region names, ignoring case."""
     if not text:
         return []
-    known = _known(state.regions_type(project))
+    known = _list_known_regions(state.get_regions_type(project))
     folded = {name.lower(): name for name in known}
     asked = [name.strip() for name in text.split(",") if name.strip()]
     unknown = [name for name in asked if name.lower() not in folded]
@@ -138,32 +146,35 @@ def _projection(text: str, project: str) -> list[str]:
     return list(dict.fromkeys(folded[name.lower()] for name in asked))
 
 
-def _pieces(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
-    """The JSON of a state after its `_head`."""
-    hashes = {"region_hashes": project.region_hashes, "collections": state.collection_paths(project)}
+def _encode_state_chunks(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
+    """Yield the JSON of a state that follows the output of `_encode_state_prefix`."""
+    hashes = {"region_hashes": project.region_hashes, "collections": state.list_collection_paths(project)}
     yield msgspec.json.encode(hashes)[1:-1]
     opening = b',"projection":{'
     for name in names:
         yield opening + msgspec.json.encode(name) + b":"
-        yield from _region(project, name)
+        yield from _encode_region(project, name)
         opening = b","
     yield b"}}"
 
 
-def _region(project: state.Project, name: str) -> Iterable[bytes]:
-    if name == CONTROL:
-        return (msgspec.json.encode(state.control(state.as_project(project.regions))),)
-    return state.served(project.regions, name)
+def _encode_region(project: state.Project, name: str) -> Iterable[bytes]:
+    if name == CONTROL_REGION_NAME:
+        return (msgspec.json.encode(state.derive_control_flags(state.as_project(project.regions))),)
+    return state.iter_region_json_chunks(project.regions, name)
 
 
-def sliced(clock: Clock, pieces: Iterable[bytes]) -> bytes | AsyncIterator[bytes]:
-    """A text as the body of an answer: whole, or if it is long, in slices with other requests in between."""
-    slices = _slices(pieces)
+def build_sliced_body(clock: Clock, pieces: Iterable[bytes]) -> bytes | AsyncIterator[bytes]:
+    """Join the pieces into a response body.
+
+    Return a long body as a stream of slices, between which other requests are served.
+    """
+    slices = _join_into_slices(pieces)
     first, second = next(slices), next(slices, None)
-    return first if second is None else _paced(clock, chain((first, second), slices))
+    return first if second is None else _stream_slices(clock, chain((first, second), slices))
 
 
-def _slices(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def _join_into_slices(pieces: Iterable[bytes]) -> Iterator[bytes]:
     text = bytearray()
     for piece in pieces:
         text += piece
@@ -173,47 +184,48 @@ def _slices(pieces: Iterable[bytes]) -> Iterator[bytes]:
     yield bytes(text)
 
 
-async def _paced(clock: Clock, slices: Iterable[bytes]) -> AsyncIterator[bytes]:
+async def _stream_slices(clock: Clock, slices: Iterable[bytes]) -> AsyncIterator[bytes]:
     for text in slices:
         yield text
         await clock.sleep(0)
 
 
-def _matches(if_none_match: str, state_hash: str) -> bool:
-    """Whether one of the entity tags matches this state (RFC 9110 §13.1.2, weak comparison)."""
+def _matches_etag(if_none_match: str, state_hash: str) -> bool:
+    """Return whether one of the entity tags matches this state (RFC 9110 §13.1.2, weak comparison)."""
     tags = (tag.strip().removeprefix("W/").strip('"') for tag in if_none_match.split(","))
     return any(tag in ("*", state_hash) for tag in tags)
 
 
 @routes.get("/projects")
 async def get_projects(request: web.Request) -> web.Response:
-    """The projects after the id `after`, each with its current hash, phases and status; with `search`, only those
-    with this text in their id.
+    """Respond with the projects after the id `after`, each with its current hash, phases and status.
+
+    With `search`, list only those whose id contains that text.
     """
-    node = request.app[NODE]
-    limit = max(1, number(request, "limit", PAGE, PAGE_MAX))
+    node = request.app[NODE_APP_KEY]
+    limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     after = request.query.get("after", "")
     if after:
         project_id(after)
-    await consistent(request)
+    await wait_for_consistency(request)
     matching, search = node.machine.project_ids(), request.query.get("search", "")
     if search:
         matching = [name for name in matching if search in name]
     ids = matching[bisect_right(matching, after) :]
-    rows, seen = [], provenance(request)  # read first, so that a reader misses nothing after this index
+    rows, seen = [], build_read_provenance(request)  # read first, so that a reader misses nothing after this index
     for name in ids[:limit]:
         await node.clock.sleep(0)
         project = node.machine.project(name)
         if project is not None:
-            rows.append(_row(project) | status_fields(node, project.id, project.regions))
+            rows.append(_build_project_row(project) | build_status_fields(node, project.id, project.regions))
     total = len(matching) - (search in CLUSTER)
     following = rows[-1]["project"] if len(ids) > limit else None
-    return responses.ok({"projects": rows, "next": following, "total": total, **seen})
+    return responses.build_ok_response({"projects": rows, "next": following, "total": total, **seen})
 
 
-def _row(project: state.Project) -> dict[str, object]:
-    names = state.SERVED[type(project.regions)]
-    regions = ((names[name], region) for name, region in state.in_use(project.regions).items())
+def _build_project_row(project: state.Project) -> dict[str, object]:
+    names = state.SERVED_REGION_NAMES[type(project.regions)]
+    regions = ((names[name], region) for name, region in state.get_regions_in_use(project.regions).items())
     return {
         "project": project.id,
         "state_hash": project.state_hash,
@@ -221,5 +233,5 @@ def _row(project: state.Project) -> dict[str, object]:
         "record_hash": project.wal_head,
         "hlc_last": project.regions.hlc_last.hlc,
         "quarantined": project.quarantined,
-        "phases": {served: region.phase for served, region in regions if isinstance(region, state.Region)},
+        "phases": {served: region.phase for served, region in regions if isinstance(region, state.StateRegion)},
     }

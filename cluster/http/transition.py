@@ -1,8 +1,8 @@
-"""Proposals: `POST /transition`, `POST /transitions`, `GET /transitions/{key}`.
+"""Serves the routes for proposals: `POST /transition`, `POST /transitions` and `GET /transitions/{key}`.
 
 A handler parses the body strictly, has `checks` admit the proposals, submits them to the node, and has `responses`
-build the answer. It never retries, and never answers before the cluster has decided: a 202 means the same as a 200 and
-is sent no earlier.
+build the response. It never retries, and never responds before the cluster has decided. A 202 means the same as a 200
+and is sent no earlier.
 """
 
 from __future__ import annotations
@@ -15,140 +15,149 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge, client_address, delay_refusals
+from cluster.http.rate import charge_client_address, delay_refusals, get_client_address
 from cluster.http.request import (
-    METRICS,
-    NODE,
-    TRACES,
-    about,
-    consistent,
-    context_of,
-    deadline,
-    flag,
-    head_of,
-    project_of,
+    METRICS_APP_KEY,
+    NODE_APP_KEY,
+    TRACES_APP_KEY,
+    get_committed_project,
+    get_request_context,
+    get_request_deadline,
+    parse_bool_parameter,
+    parse_project_parameter,
     read_body,
+    set_request_project,
+    wait_for_consistency,
 )
-from cluster.http.request_admission import claimed_caller
-from cluster.http.responses import Ended
-from cluster.http.windows import with_opening
+from cluster.http.request_admission import extract_claimed_caller
+from cluster.http.responses import EarlyResponse
+from cluster.http.windows import add_window_opening_time
 from cluster.node.node import Node
 from swoosh import canonical, idempotency, limits, wal
 from swoosh import proposal as proposals
-from swoosh.entry import BatchItem, Item, answer_count
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.hlc import time_text
+from swoosh.entry import Item, SignedBatchItem, count_item_outcomes
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.hlc import format_timestamp
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 
 routes = web.RouteTableDef()
 
-PARSED_PER_SLICE = 16 * 1024
-"""How many bytes of proposals are parsed before other requests get a turn: about a millisecond of work."""
+PARSED_BYTES_PER_SLICE = 16 * 1024
+"""This many bytes of proposals are parsed before other requests get a turn, which takes about a millisecond."""
 
 
 @routes.post("/transition")
 async def post_transition(request: web.Request) -> web.Response:
-    """Submit one proposal (Brief §5). `?dry_run=true` judges it without committing it."""
-    body = await read_proposal(request)
+    """Submit one proposal (Brief §5). With `?dry_run=true`, evaluate it without committing it."""
+    body = await read_proposal_body(request)
     # Parsing and verifying take most of the time, which an overloaded node does not have.
-    refusal = request.app[NODE].submitter.check_overload(claimed_caller(body, request.remote or ""))
+    refusal = request.app[NODE_APP_KEY].submitter.check_overload(extract_claimed_caller(body, request.remote or ""))
     if refusal is not None:
-        raise Ended(refusal)
+        raise EarlyResponse(refusal)
     document = parse_proposal(request, body)
-    dry_run, preferred = context_of(request).dry_run, context_of(request).preferences
-    [answer] = await propose(request, [document], in_turn="turn" in preferred and not dry_run)
+    dry_run, preferred = get_request_context(request).dry_run, get_request_context(request).preferences
+    [answer] = await check_and_submit_proposals(request, [document], in_turn="turn" in preferred and not dry_run)
     if isinstance(answer, Accepted) and "respond-async" in preferred and not dry_run:
-        return responses.accepted_later(answer)
-    return responses.respond(answer)
+        return responses.build_async_accepted_response(answer)
+    return responses.build_outcome_response(answer)
 
 
-async def read_proposal(request: web.Request) -> bytes:
-    """The body of a request that holds one proposal. Notes whether it asks for a dry run.
+async def read_proposal_body(request: web.Request) -> bytes:
+    """Read the body of a request that holds one proposal, and record whether the request asks for a dry run.
 
     Raises:
-        Malformed: as `read_body` does, or `dry_run` is no boolean.
+        Malformed: `read_body` refuses the body, or `dry_run` is not a boolean.
     """
-    context_of(request).dry_run = flag(request, "dry_run")
-    return await read_body(request, limits.BODY_BYTES_MAX, responses.JSON)
+    get_request_context(request).dry_run = parse_bool_parameter(request, "dry_run")
+    return await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
 
 
 def parse_proposal(request: web.Request, body: bytes) -> Any:
-    """The proposal in the body and the headers of a request.
+    """Parse the proposal in the body and the headers of a request.
 
     Raises:
-        Malformed: the body is not strict JSON, or a header contradicts it.
+        Malformed: The body is not strict JSON, or a header contradicts it.
     """
     document = canonical.parse(body)
     if isinstance(document, dict):
-        _apply_headers(request, document)
-        about(request, document.get("project", proposals.DEFAULT_PROJECT))
+        _apply_proposal_headers(request, document)
+        set_request_project(request, document.get("project", proposals.DEFAULT_PROJECT))
     return document
 
 
-async def propose(request: web.Request, documents: Sequence[Any], *, in_turn: bool = False) -> list[Answer]:
-    """Check parsed proposals and submit them. Returns the answers in order."""
-    admitted = await checks.admit(request, request.app[NODE].admission.check_proposal, documents)
-    return await submit(request, admitted, in_turn=in_turn)
+async def check_and_submit_proposals(
+    request: web.Request, documents: Sequence[Any], *, in_turn: bool = False
+) -> list[Answer]:
+    """Check parsed proposals and submit them. Return the outcomes in order."""
+    admitted = await checks.check_documents(request, request.app[NODE_APP_KEY].admission.check_proposal, documents)
+    return await submit_admitted_items(request, admitted, in_turn=in_turn)
 
 
-async def submit(
+async def submit_admitted_items(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
-    """Submit the admitted items and return the answers in order, one per proposal or fact.
+    """Submit the admitted items and return the outcomes in order, one per proposal or fact.
 
-    Items that were already refused keep their place, and their answers get the project's current state.
+    Items that were already refused keep their place, and their refusals get the project's current state.
     """
-    answers = await _decide(request, admitted, in_turn=in_turn)
+    answers = await _submit_without_delay(request, admitted, in_turn=in_turn)
     await delay_refusals(request, answers)
     return answers
 
 
-async def _decide(
+async def _submit_without_delay(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
-    """As ``submit``, without the delay of refusals."""
-    node, traces, dry_run = request.app[NODE], request.app[TRACES], context_of(request).dry_run
+    """Do what ``submit_admitted_items`` does, but without delaying refusals."""
+    node, traces, dry_run = request.app[NODE_APP_KEY], request.app[TRACES_APP_KEY], get_request_context(request).dry_run
     received = node.clock.monotonic()
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
     if traces is not None and not dry_run:
         traces.on_received(items, request.headers)
-    submitted = node.submitter.submit(items, deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
+    submitted = (
+        node.submitter.submit(items, get_request_deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
+    )
     judged = iter(await submitted if submitted else ())
     answers: list[Answer] = []
     for item in admitted:
         if isinstance(item, Refused | Unavailable):
-            answers.append(_completed(request, item))
+            answers.append(_finalize_refusal(request, item))
         else:
-            answers.extend(with_opening(node, answer) for answer in islice(judged, answer_count(item)))
+            answers.extend(
+                add_window_opening_time(node, answer) for answer in islice(judged, count_item_outcomes(item))
+            )
     for answer in answers if not dry_run else ():
-        count(request.app, answer, received)
+        record_outcome_telemetry(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response
-            request.app[METRICS].on_refusal(answer.code)
+            request.app[METRICS_APP_KEY].on_refusal(answer.code)
     return answers
 
 
-def count(app: web.Application, answer: Answer, received: float) -> None:
-    """Count the answer to a proposal; ``received`` is the monotonic time of its arrival."""
-    app[METRICS].on_answer(answer, app[NODE].clock.monotonic() - received)
-    traces = app[TRACES]
+def record_outcome_telemetry(app: web.Application, answer: Answer, received: float) -> None:
+    """Record a proposal's outcome in the metrics and traces. ``received`` is the monotonic time of its arrival."""
+    app[METRICS_APP_KEY].on_answer(answer, app[NODE_APP_KEY].clock.monotonic() - received)
+    traces = app[TRACES_APP_KEY]
     if traces is not None:
         traces.on_answer(answer)
 
 
-def respond(request: web.Request, answer: Answer) -> web.Response:
-    """The response for an answer that was given before the node was asked."""
-    return responses.respond(_completed(request, answer))
+def build_early_response(request: web.Request, answer: Answer) -> web.Response:
+    """Build the response for an outcome that was reached before anything was submitted to the node."""
+    return responses.build_outcome_response(_finalize_refusal(request, answer))
 
 
-def _completed(request: web.Request, answer: Answer) -> Answer:
-    """As ``with_head``. A request for a foreign host may come from anybody, so it does not get the project's state."""
-    node = request.app[NODE]
-    if context_of(request).is_foreign and isinstance(answer, Refused):
+def _finalize_refusal(request: web.Request, answer: Answer) -> Answer:
+    """Do what ``add_project_state`` does.
+
+    A request for a foreign host may come from anybody, so only redact its refusal, without adding the project's state.
+    """
+    node = request.app[NODE_APP_KEY]
+    if get_request_context(request).is_foreign and isinstance(answer, Refused):
         return node.secret_check.redact_refusal(answer)
-    return with_head(node, answer)
+    return add_project_state(node, answer)
 
 
-def with_head(node: Node, refused: Answer) -> Answer:
+def add_project_state(node: Node, refused: Answer) -> Answer:
     """Add the project's current state to a refusal that was made without it, and remove any secret that the refusal
     quotes.
     """
@@ -157,7 +166,7 @@ def with_head(node: Node, refused: Answer) -> Answer:
     refused = node.secret_check.redact_refusal(refused)
     if refused.head or not refused.project:
         return refused
-    project = head_of(node, refused.project)
+    project = get_committed_project(node, refused.project)
     if project is None:
         return refused
     return msgspec.structs.replace(
@@ -168,12 +177,12 @@ def with_head(node: Node, refused: Answer) -> Answer:
     )
 
 
-def _apply_headers(request: web.Request, document: dict[str, Any]) -> None:
+def _apply_proposal_headers(request: web.Request, document: dict[str, Any]) -> None:
     """Take the signature from its header, and check that other headers agree with the body."""
     signature = request.headers.get("X-HMMM-Signature")
     if signature is not None and document.setdefault("signature", signature) != signature:
         raise Malformed("X-HMMM-Signature differs from signature in the body", Code.HEADER_MISMATCH)
-    for member, headers in proposals.HEADERS.items():
+    for member, headers in proposals.FIELD_HEADERS.items():
         for header in headers:
             stated = request.headers.get(header)
             # Some clients send the value as a structured field (RFC 8941), in quotes.
@@ -190,82 +199,93 @@ class _SignedBatch(msgspec.Struct, forbid_unknown_fields=True):
     signature: str
 
 
-_array = msgspec.json.Decoder(list[msgspec.Raw])
-_signed = msgspec.json.Decoder(_SignedBatch)
+_proposal_array_decoder = msgspec.json.Decoder(list[msgspec.Raw])
+_signed_batch_decoder = msgspec.json.Decoder(_SignedBatch)
 
 
 @routes.post("/transitions")
 async def post_transitions(request: web.Request) -> web.Response:
-    """Submit up to 512 proposals, for any projects: a JSON array, NDJSON, or one object with a single signature."""
-    body = await read_body(request, limits.BATCH_BODY_BYTES_MAX, responses.JSON, responses.NDJSON)
-    context_of(request).dry_run = flag(request, "dry_run")
-    lines = request.content_type == responses.NDJSON
-    caller = claimed_caller(body, client_address(request))
-    async with request.app[NODE].batch_limit.slot(caller, len(body), deadline(request)) as refusal:
+    """Submit up to 512 proposals for any projects.
+
+    The body is a JSON array, NDJSON, or one object with a single signature.
+    """
+    body = await read_body(request, limits.BATCH_BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE, responses.NDJSON_MEDIA_TYPE)
+    get_request_context(request).dry_run = parse_bool_parameter(request, "dry_run")
+    lines = request.content_type == responses.NDJSON_MEDIA_TYPE
+    caller = extract_claimed_caller(body, get_client_address(request))
+    async with request.app[NODE_APP_KEY].batch_limit.slot(caller, len(body), get_request_deadline(request)) as refusal:
         if refusal is not None:
-            raise Ended(refusal)
-        answers = await _decide(request, await _checked_batch(request, body, lines=lines))
+            raise EarlyResponse(refusal)
+        answers = await _submit_without_delay(request, await _parse_and_check_batch(request, body, lines=lines))
     await delay_refusals(request, answers)  # after the block, so that a delayed refusal keeps no other batch waiting
-    return responses.outcomes(answers, lines=lines)
+    return responses.build_batch_response(answers, lines=lines)
 
 
-async def _checked_batch(request: web.Request, body: bytes, *, lines: bool) -> Sequence[Item | Refused | Unavailable]:
+async def _parse_and_check_batch(
+    request: web.Request, body: bytes, *, lines: bool
+) -> Sequence[Item | Refused | Unavailable]:
     """Parse and check a batch in any of its three forms."""
     if not lines and body.lstrip()[:1] == b"{":
-        return [await _signed_batch(request, body)]
-    members = [line for line in body.splitlines() if line.strip()] if lines else _members(body)
-    return await checks.admit(request, request.app[NODE].admission.check_proposal, await _parsed(request, members))
+        return [await _parse_signed_batch(request, body)]
+    members = [line for line in body.splitlines() if line.strip()] if lines else _split_json_array(body)
+    return await checks.check_documents(
+        request, request.app[NODE_APP_KEY].admission.check_proposal, await _parse_batch_proposals(request, members)
+    )
 
 
-async def _signed_batch(request: web.Request, body: bytes) -> BatchItem:
-    """Read a signed batch. The object around the proposals is parsed as strictly as they are: no name may appear twice.
+async def _parse_signed_batch(request: web.Request, body: bytes) -> SignedBatchItem:
+    """Parse and check a signed batch.
+
+    The object around the proposals is parsed as strictly as they are, so no name may appear twice.
 
     Raises:
-        Ended: the batch is refused as a whole.
-        Malformed: the body does not have this form.
+        EarlyResponse: The batch is refused as a whole.
+        Malformed: The body does not have this form.
     """
     try:
-        proposals = bytes(_signed.decode(body).proposals)
-    except UNREADABLE as error:
+        proposals = bytes(_signed_batch_decoder.decode(body).proposals)
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise Malformed(f"a signed batch is {{proposals, signer, signature}}: {error}") from None
     around = body.replace(proposals, b"[]", 1)
     if len(around) > limits.BODY_BYTES_MAX:
         raise Malformed(f"signer and signature take {len(around)} bytes", Code.TOO_LARGE)
     document = canonical.parse(around, "batch")
-    members = await _parsed(request, _members(proposals), "proposals")
+    members = await _parse_batch_proposals(request, _split_json_array(proposals), "proposals")
     wrong = next((member for member in members if isinstance(member, Refused)), None)
     if wrong is not None:
-        raise Ended(wrong)
+        raise EarlyResponse(wrong)
     signed = {**document, "proposals": members}
-    [batch] = await checks.admit(request, request.app[NODE].admission.check_batch, [signed])
-    if not isinstance(batch, BatchItem):
-        raise Ended(batch)
+    [batch] = await checks.check_documents(request, request.app[NODE_APP_KEY].admission.check_batch, [signed])
+    if not isinstance(batch, SignedBatchItem):
+        raise EarlyResponse(batch)
     return batch
 
 
-async def _parsed(request: web.Request, members: list[bytes], of: str = "") -> list[Any]:
-    """Parse every proposal; one that cannot be parsed becomes a refusal. Reasons name a proposal as `of[position]`.
+async def _parse_batch_proposals(request: web.Request, members: list[bytes], of: str = "") -> list[Any]:
+    """Parse every proposal, and turn one that cannot be parsed into a refusal.
+
+    Reasons name a proposal as `of[position]`.
 
     Raises:
-        Malformed: too many proposals, or none.
-        Ended: too many proposals from this address.
+        Malformed: There are too many proposals, or none.
+        EarlyResponse: This address has sent too many proposals.
     """
     most = limits.ENTRY_PROPOSALS_MAX
     if not 1 <= len(members) <= most:
         raise Malformed(f"{len(members)} proposals; 1 to {most} go into one request", Code.TOO_LARGE)
-    charge(request, len(members) - 1)
+    charge_client_address(request, len(members) - 1)
     documents: list[Any] = []
     unpaused = 0
     for position, member in enumerate(members):
-        documents.append(_parse(member, f"{of}[{position}]"))
+        documents.append(_parse_or_refuse(member, f"{of}[{position}]"))
         unpaused += len(member)
-        if unpaused >= PARSED_PER_SLICE:
+        if unpaused >= PARSED_BYTES_PER_SLICE:
             unpaused = 0
-            await request.app[NODE].clock.sleep(0)
+            await request.app[NODE_APP_KEY].clock.sleep(0)
     return documents
 
 
-def _parse(member: bytes, what: str) -> Any:
+def _parse_or_refuse(member: bytes, what: str) -> Any:
     if len(member) > limits.BODY_BYTES_MAX:
         return Refused(Code.TOO_LARGE, (f"{what}: {len(member)} bytes; at most {limits.BODY_BYTES_MAX} are read",))
     try:
@@ -274,10 +294,10 @@ def _parse(member: bytes, what: str) -> Any:
         return Refused(error.code, (error.reason,))
 
 
-def _members(body: bytes) -> list[bytes]:
+def _split_json_array(body: bytes) -> list[bytes]:
     try:
-        return [bytes(member) for member in _array.decode(body)]
-    except UNREADABLE as error:
+        return [bytes(member) for member in _proposal_array_decoder.decode(body)]
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise Malformed(f"expected a JSON array of proposals, or {{proposals, signer, signature}}: {error}") from None
 
 
@@ -287,33 +307,37 @@ def _members(body: bytes) -> list[bytes]:
 @routes.get("/transitions")
 @routes.get(r"/transitions/{key:[\s\S]+}")
 async def get_outcome(request: web.Request) -> web.Response:
-    """The outcome recorded for an idempotency key. A 404 names the entry up to which this node has looked, and is not
-    final. It also says up to when keys are forgotten: a node cannot tell a removed key from one that was never used.
+    """Respond with the outcome recorded for an idempotency key.
+
+    A 404 names the last entry that this node has applied, and is not final. It also says up to when keys have been
+    removed, because a node cannot tell a removed key from one that was never used.
     """
-    node = request.app[NODE]
-    project_id = project_of(request)
-    key = proposals.idem_key(request.match_info.get("key") or request.query.get("idem_key", ""))
-    await consistent(request)
-    found = recorded(node, project_id, key)
+    node = request.app[NODE_APP_KEY]
+    project_id = parse_project_parameter(request)
+    key = proposals.validate_idem_key(request.match_info.get("key") or request.query.get("idem_key", ""))
+    await wait_for_consistency(request)
+    found = find_recorded_outcome(node, project_id, key)
     if found is None:
         index = node.machine.position.index
         reason = f"no transition of {project_id} with this key is applied as of index {index}"
         to_do = "Check project and idem_key. A proposal that is still on its way may yet be applied."
         if (removed := node.store.removed_records(project_id)) is None:
-            return responses.refuse(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
-        until = time_text(removed.stamp_ms)
+            return responses.build_refusal_response(Code.NOT_FOUND, reason, as_of_index=index, help=to_do)
+        until = format_timestamp(removed.stamp_ms)
         gap = f"records 1 to {removed.seq} were removed with their keys, so it may have been applied up to {until}"
-        return responses.refuse(Code.NOT_FOUND, reason, gap, as_of_index=index, removed_until=until, help=to_do)
-    return responses.respond(found)
+        return responses.build_refusal_response(
+            Code.NOT_FOUND, reason, gap, as_of_index=index, removed_until=until, help=to_do
+        )
+    return responses.build_outcome_response(found)
 
 
-def recorded(node: Node, project_id: str, key: str) -> Accepted | None:
-    """The outcome recorded for a key, as far as this node has applied the log; None if there is none yet."""
+def find_recorded_outcome(node: Node, project_id: str, key: str) -> Accepted | None:
+    """Return the outcome recorded for an idempotency key, or None if this node has not applied one yet."""
     entry = node.store.ledger(project_id, key)
     if entry is None:
         return None
     data = node.store.record(project_id, entry.seq)
-    project = head_of(node, project_id)
-    judged = wal.decode(data).guard_outcomes if data is not None else ()
+    project = get_committed_project(node, project_id)
+    judged = wal.decode_wal_record(data).guard_outcomes if data is not None else ()
     quarantined = project is not None and project.quarantined
-    return idempotency.recorded(entry, project_id, key, quarantined=quarantined, guard_outcomes=judged)
+    return idempotency.build_duplicate_outcome(entry, project_id, key, quarantined=quarantined, guard_outcomes=judged)

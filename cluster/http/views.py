@@ -1,7 +1,8 @@
-"""What the page shows of a board: `GET /view/session`, `/view/board`, `/view/task`, `/view/usage` and `/view/graph`.
+"""Serves the web page's views of a board: `GET /view/session`, `/view/board`, `/view/task`, `/view/usage` and
+`/view/graph`.
 
-cluster/agents/policy/views/ makes the answers, in slices with other requests in between. `swoosh up` serves the same
-views with what only it knows, such as its idle agents.
+cluster/agents/policy/views/ builds the views, in slices with other requests in between. `swoosh up` serves the same
+views with additional data that only it has, such as its idle agents.
 """
 
 from __future__ import annotations
@@ -11,26 +12,29 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from aiohttp import web
 
-from cluster.agents.policy.views.routes import Session, UnknownTask, view_for
-from cluster.agents.policy.views.slices import in_slices
-from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.views.routes import PageSession, UnknownTask, select_view_builder
+from cluster.agents.policy.views.slices import run_in_slices
+from cluster.agents.policy.views.source import BoardViewSource
 from cluster.http import earlier, responses
-from cluster.http.board import project_with_tasks, projects_with_boards, snapshot_of, with_tasks
-from cluster.http.request import NODE, consistent, existing, project_of
+from cluster.http.board import load_board_snapshot, read_board_project, require_board_project, scan_projects_with_boards
+from cluster.http.request import NODE_APP_KEY, parse_project_parameter, require_existing_project, wait_for_consistency
 from swoosh import state
 from swoosh.hlc import HLC
 
 routes = web.RouteTableDef()
 
-SESSION = "/view/session"
+SESSION_PATH = "/view/session"
 
 
-@routes.get(SESSION)
+@routes.get(SESSION_PATH)
 async def get_session(request: web.Request) -> web.Response:
-    """A node takes no actions. It names the project that has a board, if there is exactly one."""
-    found = await projects_with_boards(request.app)
+    """Respond with the page's session, which offers no actions on a node.
+
+    It names the project that has a board, if there is exactly one.
+    """
+    found = await scan_projects_with_boards(request.app)
     only = found.names[0] if found.is_complete and len(found.names) == 1 else None
-    return responses.record(msgspec.json.encode(Session(project=only)))
+    return responses.build_encoded_json_response(msgspec.json.encode(PageSession(project=only)))
 
 
 @routes.get("/view/board")
@@ -38,29 +42,31 @@ async def get_session(request: web.Request) -> web.Response:
 @routes.get("/view/usage")
 @routes.get("/view/graph")
 async def get_view(request: web.Request) -> web.Response:
-    """A view of a project's board as it is now, or as it was `at` an earlier place in the log."""
-    node, is_earlier = request.app[NODE], "at" in request.query
-    make_view = view_for(request.path.rpartition("/")[2], request.query)
-    project = await (_earlier_project(request) if is_earlier else project_with_tasks(request))
+    """Respond with a view of a project's board as it is now, or as it was at the earlier log position `at`."""
+    node, is_earlier = request.app[NODE_APP_KEY], "at" in request.query
+    make_view = select_view_builder(request.path.rpartition("/")[2], request.query)
+    project = await (_read_past_board_project(request) if is_earlier else read_board_project(request))
     now_ms = HLC.parse(project.regions.hlc_last.hlc).ms if is_earlier else node.clock.wall_us() // 1000
-    snapshot = await snapshot_of(request.app, project, at_ms=now_ms if is_earlier else None)
-    source = Source(project.id, snapshot, now_ms, names=_Names(node.machine.registry.cluster.identities.entries))
+    snapshot = await load_board_snapshot(request.app, project, at_ms=now_ms if is_earlier else None)
+    source = BoardViewSource(
+        project.id, snapshot, now_ms, names=_PrincipalNames(node.machine.registry.cluster.identities.entries)
+    )
     try:
-        view = await in_slices(make_view(source), node.clock.sleep)
+        view = await run_in_slices(make_view(source), node.clock.sleep)
     except UnknownTask as error:
-        return responses.missing_part(str(error))
-    return responses.record(msgspec.json.encode(view))
+        return responses.build_authoritative_404(str(error))
+    return responses.build_encoded_json_response(msgspec.json.encode(view))
 
 
-async def _earlier_project(request: web.Request) -> state.Project:
-    name = project_of(request)
-    await consistent(request)
-    seen = await earlier.see(request, name, earlier.place_of(request, "at"))
-    return with_tasks(existing(seen.project, name))
+async def _read_past_board_project(request: web.Request) -> state.Project:
+    name = parse_project_parameter(request)
+    await wait_for_consistency(request)
+    seen = await earlier.read_past_project(request, name, earlier.parse_log_position(request, "at"))
+    return require_board_project(require_existing_project(seen.project, name))
 
 
-class _Names(Mapping[str, str]):
-    """The name of each principal, without a copy of all identities."""
+class _PrincipalNames(Mapping[str, str]):
+    """Maps each principal to its name, without copying all identities."""
 
     def __init__(self, identities: Mapping[str, state.Identity]) -> None:
         self._identities = identities

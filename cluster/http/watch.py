@@ -1,6 +1,7 @@
-"""`GET /watch`: accepted transitions as Server-Sent Events, in the order in which this node applied them.
+"""Serves `GET /watch`, which streams accepted transitions as Server-Sent Events, in the order in which this node
+applied them.
 
-Events are notifications, not records: for certainty, read `/state` or `/wal`. A reader that cannot keep up is
+Events are notifications, not records. For certainty, read `/state` or `/wal`. A reader that cannot keep up is
 disconnected and can resume where it stopped. A slow stream delays nothing else.
 """
 
@@ -15,31 +16,37 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.members import MEMBERS_EVENT, Cached
-from cluster.http.request import NODE, consistent, is_number, number, project_of
+from cluster.http.members import MEMBERS_EVENT, CachedValue
+from cluster.http.request import (
+    NODE_APP_KEY,
+    is_sequence_number,
+    parse_int_parameter,
+    parse_project_parameter,
+    wait_for_consistency,
+)
 from cluster.node.node import Node
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.clock import Clock, wait_until_deadline
 from swoosh import wal
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 from swoosh.outcome import Code
-from swoosh.retention import Removal
+from swoosh.retention import RecordRemoval
 
 routes = web.RouteTableDef()
 
-EVERY_PROJECT = "*"
-EVENTS_HELD = 1_024
-RECENT = 50
-SAMPLE_SECONDS = 2.0
-REPLAY_SLICE = 64
+ALL_PROJECTS_WILDCARD = "*"
+QUEUED_EVENTS_MAX = 1_024
+RECENT_EVENTS_MAX = 50
+SAMPLE_INTERVAL_SECONDS = 2.0
+REPLAY_BATCH_RECORDS = 64
 HEARTBEAT_SECONDS = 5.0
 """Proxies close a silent stream after 10 s or more. A node that is cut off ends its streams with the next heartbeat."""
 CUT_OFF_SECONDS = 10.0
 """A node without contact to a leader for this long ends its streams."""
 
 
-class Event(msgspec.Struct, frozen=True):
-    """One accepted transition; `data` is the WAL record as hashed."""
+class TransitionEvent(msgspec.Struct, frozen=True):
+    """Describes one accepted transition. `data` is the WAL record exactly as it was hashed."""
 
     project: str
     index: int
@@ -47,167 +54,179 @@ class Event(msgspec.Struct, frozen=True):
     data: bytes
 
     def encode(self) -> bytes:
-        """The event as sent on the stream."""
+        """Encode the event for a stream of Server-Sent Events."""
         return b"id: %d.%d\nevent: transition\ndata: %b\n\n" % (self.index, self.seq, self.data)
 
 
-class Watcher:
-    """The events that one reader has not received yet. If there are too many, the reader is disconnected."""
+class EventWatcher:
+    """Queues the events that one reader has not received yet. If there are too many, the reader is disconnected."""
 
     leader_event = b""
-    """The event about a new leader that is still to be sent; only a `SamplingWatcher` gets one."""
+    """Holds the event about a new leader that has not been sent yet. Only a `SamplingWatcher` gets one."""
 
     def __init__(self, project: str) -> None:
         self._project = project
-        self._events: deque[Event] = deque()
+        self._events: deque[TransitionEvent] = deque()
         self._woken: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self.over = False
 
-    def see(self, events: Iterable[Event]) -> None:
+    def add_events(self, events: Iterable[TransitionEvent]) -> None:
         """Queue the events for this reader."""
-        self._events += [event for event in events if self._project in (EVERY_PROJECT, event.project)]
-        if len(self._events) > EVENTS_HELD:
+        self._events += [event for event in events if self._project in (ALL_PROJECTS_WILDCARD, event.project)]
+        if len(self._events) > QUEUED_EVENTS_MAX:
             self.over = True
         if self._events:
-            self.wake()
+            self.wake_reader()
 
     def on_leader(self, event: bytes) -> None:
-        """Ignore a change of leader: readers of every transition do not get that event."""
+        """Ignore a change of leader, because readers of every transition do not get that event."""
 
-    def end(self) -> None:
+    def end_stream(self) -> None:
         """End the stream."""
         self.over = True
-        self.wake()
+        self.wake_reader()
 
-    def wake(self) -> None:
+    def wake_reader(self) -> None:
         if not self._woken.done():
             self._woken.set_result(None)
 
-    async def next(self, clock: Clock, seconds: float) -> list[Event]:
-        """The events since the last call; empty if none came within `seconds`."""
+    async def wait_for_events(self, clock: Clock, seconds: float) -> list[TransitionEvent]:
+        """Return the events since the last call. Return an empty list if none arrive within `seconds`."""
         if not self._events and not self.over:
-            await done_by(clock, clock.monotonic() + seconds, self._woken)
+            await wait_until_deadline(clock, clock.monotonic() + seconds, self._woken)
             self._woken = asyncio.get_running_loop().create_future()
         events, self._events = list(self._events), deque()
         return events
 
 
-class Recent:
-    """The newest events of a project, or of all. Sampling watchers of all projects share one instance, so an entry
-    costs the node the same however many pages are open.
+class RecentEvents:
+    """Keeps the newest events of one project, or of all.
+
+    Sampling watchers of all projects share one instance, so an entry costs the node the same however many pages are
+    open.
     """
 
-    def __init__(self, project: str, past: Iterable[Event] = ()) -> None:
+    def __init__(self, project: str, past: Iterable[TransitionEvent] = ()) -> None:
         self.project = project
-        self._events: deque[Event | None] = deque(maxlen=RECENT)
+        self._events: deque[TransitionEvent | None] = deque(maxlen=RECENT_EVENTS_MAX)
         """None keeps the place of an event whose record was removed, since watchers count the places."""
         self.count = 0
         """How many events there were; the newest of them are kept."""
-        self.see(past)
+        self.add_events(past)
 
-    def see(self, events: Iterable[Event]) -> None:
-        """Add those of the events that belong here."""
-        fresh = [event for event in events if self.project in (EVERY_PROJECT, event.project)]
+    def add_events(self, events: Iterable[TransitionEvent]) -> None:
+        """Add those events that belong to this buffer's project."""
+        fresh = [event for event in events if self.project in (ALL_PROJECTS_WILDCARD, event.project)]
         self._events += fresh
         self.count += len(fresh)
 
-    def forget(self, removal: Removal) -> None:
+    def drop_removed_events(self, removal: RecordRemoval) -> None:
         """Drop the events whose records were removed."""
         for place, event in enumerate(list(self._events)):
             if event and event.project == removal.project and event.seq <= removal.upto:
                 self._events[place] = None
 
-    def newest(self, most: int) -> list[Event]:
-        """At most so many of the newest events, oldest first."""
+    def get_newest_events(self, most: int) -> list[TransitionEvent]:
+        """Return at most ``most`` of the newest events, oldest first."""
         return [event for event in list(self._events)[max(0, len(self._events) - most) :] if event]
 
 
-class SamplingWatcher(Watcher):
-    """Gets only the newest events, every `SAMPLE_SECONDS`: enough for a person, and cheap however much happens.
+class SamplingWatcher(EventWatcher):
+    """Gets only the newest events, every `SAMPLE_INTERVAL_SECONDS`.
 
-    It learns at once that another member leads, so that a page need not ask for that all the time.
+    That is enough for a person, and cheap however much happens.
+
+    It learns of a new leader at once, so that a page need not poll for that.
     """
 
-    def __init__(self, recent: Recent, most: int) -> None:
+    def __init__(self, recent: RecentEvents, most: int) -> None:
         super().__init__(recent.project)
         self._recent = recent
         self._most = most
         self._count = 0
         self._has_begun = False
 
-    def see(self, events: Iterable[Event]) -> None:
-        if self._project != EVERY_PROJECT:  # `Watchers` fills the shared one
-            self._recent.see(events)
+    def add_events(self, events: Iterable[TransitionEvent]) -> None:
+        if self._project != ALL_PROJECTS_WILDCARD:  # `Watchers` fills the shared one
+            self._recent.add_events(events)
 
     def on_leader(self, event: bytes) -> None:
         self.leader_event = event
-        self.wake()
+        self.wake_reader()
 
-    async def next(self, clock: Clock, seconds: float) -> list[Event]:
+    async def wait_for_events(self, clock: Clock, seconds: float) -> list[TransitionEvent]:
         if self._has_begun and not self.over:
-            await done_by(clock, clock.monotonic() + SAMPLE_SECONDS, self._woken)
+            await wait_until_deadline(clock, clock.monotonic() + SAMPLE_INTERVAL_SECONDS, self._woken)
             self._woken = asyncio.get_running_loop().create_future()
         self._has_begun = True
         fresh, self._count = self._recent.count - self._count, self._recent.count
-        return self._recent.newest(min(fresh, self._most))
+        return self._recent.get_newest_events(min(fresh, self._most))
 
 
-class Watchers:
-    """Every open stream of one listener."""
+class WatcherRegistry:
+    """Tracks every open event stream of one listener."""
 
     def __init__(self, most: int) -> None:
         self._most = most
-        self._open: set[Watcher] = set()
-        self._all = Recent(EVERY_PROJECT)
+        self._open: set[EventWatcher] = set()
+        self._all = RecentEvents(ALL_PROJECTS_WILDCARD)
         self._ending = False
 
     @property
-    def count(self) -> int:
+    def open_count(self) -> int:
         return len(self._open)
 
     @property
-    def refusal(self) -> str | None:
-        """Why no further stream can be opened; None if one can."""
+    def refusal_reason(self) -> str | None:
+        """Return the reason why no further stream can be opened, or None if one can."""
         if self._ending:
             return "this node is shutting down"
         return f"{self._most} streams are open" if len(self._open) >= self._most else None
 
-    def open(self, project: str, newest: int = 0) -> Watcher:
-        """A watcher of all events, or with `newest` a sampling watcher that begins with so many past events."""
-        watcher = Watcher(project) if not newest else SamplingWatcher(self._recent(project), newest)
+    def open_watcher(self, project: str, newest: int = 0) -> EventWatcher:
+        """Open a watcher of all events. With `newest`, open a sampling watcher that begins with that many past
+        events.
+        """
+        watcher = EventWatcher(project) if not newest else SamplingWatcher(self._get_recent_events(project), newest)
         self._open.add(watcher)
         return watcher
 
-    def _recent(self, project: str) -> Recent:
-        return self._all if project == EVERY_PROJECT else Recent(project, self._all.newest(RECENT))
+    def _get_recent_events(self, project: str) -> RecentEvents:
+        return (
+            self._all
+            if project == ALL_PROJECTS_WILDCARD
+            else RecentEvents(project, self._all.get_newest_events(RECENT_EVENTS_MAX))
+        )
 
-    def close(self, watcher: Watcher) -> None:
+    def close_watcher(self, watcher: EventWatcher) -> None:
         self._open.discard(watcher)
 
-    def see(self, applied: Applied) -> None:
-        """Called for each applied entry."""
+    def on_applied(self, applied: Applied) -> None:
+        """Pass the events of an applied entry to all watchers."""
         if applied.records:
-            events = [Event(record.project, record.index, record.seq, data) for record, data in applied.records]
-            self._all.see(events)
+            events = [
+                TransitionEvent(record.project, record.index, record.seq, data) for record, data in applied.records
+            ]
+            self._all.add_events(events)
             for watcher in self._open:
-                watcher.see(events)
+                watcher.add_events(events)
         for removal in applied.removals:
-            self._all.forget(removal)
+            self._all.drop_removed_events(removal)
 
     def on_leader(self, leader: str | None) -> None:
-        """Called when another member leads, or none."""
+        """Tell all watchers that another member leads, or that none does."""
         event = b"event: leader\ndata: %b\n\n" % msgspec.json.encode({"leader": leader})
         for watcher in self._open:
             watcher.on_leader(event)
 
-    async def stop(self, app: web.Application) -> None:
+    async def end_all_streams(self, app: web.Application) -> None:
         """End every stream and open no more. Readers resume on another node."""
         self._ending = True
         for watcher in self._open:
-            watcher.end()
+            watcher.end_stream()
 
 
-WATCHERS = web.AppKey("watchers", Watchers)
+WATCHER_REGISTRY = web.AppKey("watchers", WatcherRegistry)
 
 
 @routes.get("/watch", allow_head=False)
@@ -215,12 +234,16 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
     """Stream the events of `project` (`*` for all) after `from` or `Last-Event-ID`. The stream of one project resumes
     without a gap, unless records were removed.
     """
-    node, watchers = request.app[NODE], request.app[WATCHERS]
-    project = EVERY_PROJECT if request.query.get("project") == EVERY_PROJECT else project_of(request)
-    after, newest = _resume_after(request), number(request, "newest", 0, RECENT)
-    await consistent(request)
-    if watchers.refusal is not None:
-        return responses.refuse(Code.OVERLOADED, watchers.refusal, admitted=False)
+    node, watchers = request.app[NODE_APP_KEY], request.app[WATCHER_REGISTRY]
+    project = (
+        ALL_PROJECTS_WILDCARD
+        if request.query.get("project") == ALL_PROJECTS_WILDCARD
+        else parse_project_parameter(request)
+    )
+    after, newest = _parse_resume_position(request), parse_int_parameter(request, "newest", 0, RECENT_EVENTS_MAX)
+    await wait_for_consistency(request)
+    if watchers.refusal_reason is not None:
+        return responses.build_refusal_response(Code.OVERLOADED, watchers.refusal_reason, admitted=False)
     headers = {
         "Content-Type": "text/event-stream",
         "Cache-Control": "no-store",
@@ -228,51 +251,56 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
     }
     stream = web.StreamResponse(headers=headers)
     stream.force_close()  # so that a reader whose stream ended connects anew, perhaps to another node
-    with watching(request, project, newest) as watcher:
+    with register_watcher(request, project, newest) as watcher:
         await stream.prepare(request)
-        sent = await _resume(stream, node, project, after, restored=_is_from_an_earlier_cluster(request))
-        shows_members = newest and project == EVERY_PROJECT and after is None
-        await _send(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
+        sent = await _send_missed_events(stream, node, project, after, restored=_resumes_from_before_restore(request))
+        shows_members = newest and project == ALL_PROJECTS_WILDCARD and after is None
+        await _stream_events(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
     return stream
 
 
 @contextmanager
-def watching(request: web.Request, project: str, newest: int = 0) -> Iterator[Watcher]:
-    """A watcher for the duration of a stream. The listener closes the connection if its reader stops reading."""
-    watchers = request.app[WATCHERS]
-    watcher = watchers.open(project, newest)
+def register_watcher(request: web.Request, project: str, newest: int = 0) -> Iterator[EventWatcher]:
+    """Yield a watcher for the duration of a stream. The listener closes the connection if its reader stops reading."""
+    watchers = request.app[WATCHER_REGISTRY]
+    watcher = watchers.open_watcher(project, newest)
     try:
         with suppress(ConnectionError):  # its reader has left
             yield watcher
     finally:
-        watchers.close(watcher)
+        watchers.close_watcher(watcher)
 
 
-async def _resume(stream: web.StreamResponse, node: Node, project: str, after: int | None, *, restored: bool) -> int:
-    """Send what a reader has missed, or that it cannot be known. Returns the last sequence number sent."""
-    found = node.machine.project(project) if project != EVERY_PROJECT else None
-    if project != EVERY_PROJECT and found is None:
+async def _send_missed_events(
+    stream: web.StreamResponse, node: Node, project: str, after: int | None, *, restored: bool
+) -> int:
+    """Send the events that a reader has missed, or a gap event if they cannot be known.
+
+    Return the last sequence number sent.
+    """
+    found = node.machine.project(project) if project != ALL_PROJECTS_WILDCARD else None
+    if project != ALL_PROJECTS_WILDCARD and found is None:
         await stream.write(b": there is no project %b yet\n\n" % project.encode())
-    if after is not None and project == EVERY_PROJECT:
-        await stream.write(_gap("* cannot be resumed"))
+    if after is not None and project == ALL_PROJECTS_WILDCARD:
+        await stream.write(_encode_gap_event("* cannot be resumed"))
     elif restored:
-        await stream.write(_gap("the cluster was restored from a backup, and may lack the last events"))
+        await stream.write(_encode_gap_event("the cluster was restored from a backup, and may lack the last events"))
     elif after is not None and after > (found.seq if found is not None else 0):
-        await stream.write(_gap(f"{project} has not reached event {after}"))
+        await stream.write(_encode_gap_event(f"{project} has not reached event {after}"))
     elif after is not None:
-        return await _replay(stream, node, project, after)
+        return await _replay_stored_events(stream, node, project, after)
     return 0
 
 
-async def _send(
-    stream: web.StreamResponse, node: Node, watcher: Watcher, sent: int, bulletin: Cached[bytes] | None
+async def _stream_events(
+    stream: web.StreamResponse, node: Node, watcher: EventWatcher, sent: int, bulletin: CachedValue[bytes] | None
 ) -> None:
-    """Send the events after those sent already. A page also gets the state of the members regularly."""
+    """Stream the events after those already sent. Also send a page the state of the members regularly."""
     while True:
-        events = await watcher.next(node.clock, HEARTBEAT_SECONDS)
+        events = await watcher.wait_for_events(node.clock, HEARTBEAT_SECONDS)
         if watcher.over:
             return
-        if not events and is_cut_off(node):
+        if not events and is_cut_off_from_leader(node):
             await stream.write(b": this node is cut off from the others; resume at another\n\n")
             return
         fresh = [event.encode() for event in events if event.seq > sent]
@@ -282,47 +310,59 @@ async def _send(
         await stream.write(b"".join((*fresh, leader_event)) if events or leader_event else b": still here\n\n")
 
 
-def is_cut_off(node: Node) -> bool:
-    """Whether a node has been without contact to a leader for so long that its readers should ask another."""
+def is_cut_off_from_leader(node: Node) -> bool:
+    """Return whether the node has had no contact with a leader for so long that its readers should switch to
+    another node.
+    """
     return node.health.staleness_s() > CUT_OFF_SECONDS
 
 
-def _gap(reason: str, **more: int) -> bytes:
+def _encode_gap_event(reason: str, **more: int) -> bytes:
     return b"event: gap\ndata: %b\n\n" % msgspec.json.encode({"do": f"read /state again; {reason}", **more})
 
 
-async def _replay(stream: web.StreamResponse, node: Node, project: str, after: int) -> int:
-    """Send the stored events after a sequence number, and a gap wherever records were removed, even while a slow reader
-    was still on its way to them. Returns the last number sent."""
+async def _replay_stored_events(stream: web.StreamResponse, node: Node, project: str, after: int) -> int:
+    """Send the stored events after a sequence number.
+
+    Send a gap event wherever records were removed, even if that happened while a slow reader was still on its way to
+    them. Return the last sequence number sent.
+    """
     while True:
-        records = list(node.store.wal(project, after + 1, REPLAY_SLICE))
+        records = list(node.store.wal(project, after + 1, REPLAY_BATCH_RECORDS))
         if not records:
             return after
-        events = list(_events(records))
+        events = list(_decode_wal_events(records))
         first = events[0].seq
-        gap = _gap(f"records {after + 1} to {first - 1} were removed", first_seq=first) if first > after + 1 else b""
+        gap = (
+            _encode_gap_event(f"records {after + 1} to {first - 1} were removed", first_seq=first)
+            if first > after + 1
+            else b""
+        )
         await stream.write(gap + b"".join(event.encode() for event in events))
         after = events[-1].seq
 
 
-def _events(records: Iterable[bytes]) -> Iterable[Event]:
+def _decode_wal_events(records: Iterable[bytes]) -> Iterable[TransitionEvent]:
     for data in records:
-        record = wal.decode(data)
-        yield Event(record.project, record.index, record.seq, data)
+        record = wal.decode_wal_record(data)
+        yield TransitionEvent(record.project, record.index, record.seq, data)
 
 
-def _is_from_an_earlier_cluster(request: web.Request) -> bool:
-    """Whether the last event happened before the cluster was restored. Later ones with these numbers may be others."""
+def _resumes_from_before_restore(request: web.Request) -> bool:
+    """Return whether the reader's last event happened before the cluster was restored.
+
+    The events after it may then be different ones with the same numbers.
+    """
     index = request.headers.get("Last-Event-ID", "").partition(".")[0]
-    return is_number(index) and 0 < int(index) < request.app[NODE].first_index
+    return is_sequence_number(index) and 0 < int(index) < request.app[NODE_APP_KEY].first_index
 
 
-def _resume_after(request: web.Request) -> int | None:
-    """The sequence number after which the stream begins; None to begin with the next event."""
+def _parse_resume_position(request: web.Request) -> int | None:
+    """Return the sequence number after which the stream begins, or None to begin with the next event."""
     last = request.headers.get("Last-Event-ID")
     if last is not None:
         seq = last.partition(".")[2]
-        if not is_number(seq):
+        if not is_sequence_number(seq):
             raise Malformed(f"Last-Event-ID: expected index.seq, got {last[:40]!r}")
         return int(seq)
-    return number(request, "from", 1) - 1 if "from" in request.query else None
+    return parse_int_parameter(request, "from", 1) - 1 if "from" in request.query else None

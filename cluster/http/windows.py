@@ -1,7 +1,7 @@
-"""`GET /windows`: the current window, and which classes of transitions are open in it.
+"""Serves `GET /windows`, which shows the current window, and which classes of transitions are open in it.
 
-The answer is what the guard `window_open` would decide now, by this node's clock. The guard itself uses the time of the
-log entry, so the result may differ near the edge of a window. Callers can use it to avoid proposals that would be
+The response shows how the guard `window_open` would decide now, by this node's clock. The guard itself uses the time of
+the log entry, so the result may differ near the edge of a window. Callers can use it to avoid proposals that would be
 refused.
 """
 
@@ -13,7 +13,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.http import responses
-from cluster.http.request import NODE, project_read, provenance
+from cluster.http.request import NODE_APP_KEY, build_read_provenance, read_requested_project
 from cluster.node.node import Node
 from swoosh import retry_hints, state, windows
 from swoosh.errors import Malformed
@@ -25,35 +25,39 @@ routes = web.RouteTableDef()
 
 @routes.get("/windows")
 async def get_windows(request: web.Request) -> web.Response:
-    """The windows of one project. `reverb` depends on the window in which the project was last active."""
-    node = request.app[NODE]
-    project = await project_read(request)
+    """Respond with the windows of one project. `reverb` depends on the window in which the project was last active."""
+    node = request.app[NODE_APP_KEY]
+    project = await read_requested_project(request)
     if not isinstance(project.regions, state.ProjectRegions):
         raise Malformed(f"{project.id} has no windows")
-    found = outlook(project.regions.execution.active_window_id, node.machine.registry, node.clock.wall_us() // 1000)
-    return responses.ok({"project": project.id, **found, **provenance(request)})
+    found = describe_open_windows(
+        project.regions.execution.active_window_id, node.machine.registry, node.clock.wall_us() // 1000
+    )
+    return responses.build_ok_response({"project": project.id, **found, **build_read_provenance(request)})
 
 
-def outlook(active: str, board: windows.Board, now_ms: int) -> dict[str, Any]:
-    """What is open now for a project that was last active in the window ``active``."""
-    window = windows.current(board, now_ms)
+def describe_open_windows(active: str, board: windows.Board, now_ms: int) -> dict[str, Any]:
+    """Describe which window classes are open now, for a project that was last active in the window ``active``."""
+    window = windows.find_current_window(board, now_ms)
     current = None if window is None else window.id
     return {
-        "pressure_percent": retry_hints.pressure_percent(board, now_ms),
+        "pressure_percent": retry_hints.compute_pressure_percent(board, now_ms),
         "source": board.setting("window_source"),
         "window_id": current,
         "active_window_id": active,
-        "classes": {name: _opening(name, current, active, board, now_ms) for name in WINDOW_CLASSES},
+        "classes": {name: _describe_window_class(name, current, active, board, now_ms) for name in WINDOW_CLASSES},
     }
 
 
-def _opening(name: str, current: str | None, active: str, board: windows.Board, now_ms: int) -> dict[str, Any]:
-    """Whether one class is open, which window a proposal must name, and when the class opens if that is known."""
+def _describe_window_class(
+    name: str, current: str | None, active: str, board: windows.Board, now_ms: int
+) -> dict[str, Any]:
+    """Say whether one class is open, which window a proposal must name, and when the class opens if that is known."""
     named = active if name == "reverb" else current
     callers_choice = "a window" if name != "reverb" else ""  # where windows are always open
     verdict = windows.verdict(name, named or callers_choice, active, board, now_ms)
     tidal = board.setting("window_source") == "tidal"
-    opens_in = windows.opens_in_ms(board.setting("tidal_schedule"), name, now_ms) if tidal else None
+    opens_in = windows.compute_ms_until_tide_opens(board.setting("tidal_schedule"), name, now_ms) if tidal else None
     return {
         "open": verdict.ok,
         "window_id": named or None,
@@ -62,24 +66,25 @@ def _opening(name: str, current: str | None, active: str, board: windows.Board, 
     }
 
 
-def with_opening(node: Node, answer: Answer) -> Answer:
-    """Add to a refusal when the window of its transition opens, if that is closed now or has refused it.
+def add_window_opening_time(node: Node, answer: Answer) -> Answer:
+    """Add to a refusal the time until its transition's window opens, if that window is closed now or has caused the
+    refusal.
 
     A refusal for the phase gets it too, since a project often enters a phase only when that window opens.
     """
     if not isinstance(answer, Refused) or answer.code not in (Code.GUARD_REJECTED, Code.WRONG_PHASE):
         return answer
-    transition = node.chart.of(answer.project).transitions.get(answer.transition)
+    transition = node.chart.get_statechart(answer.project).transitions.get(answer.transition)
     board, now_ms = node.machine.registry, node.clock.wall_us() // 1000
     if transition is None or board.setting("window_source") == "always_open":
         return answer
     if answer.failing_guard == "new_window":
-        wait_ms = retry_hints.until_next_window_ms(board, now_ms)
+        wait_ms = retry_hints.compute_ms_until_next_window(board, now_ms)
     elif (
         transition.window and answer.failing_guard != "authorised" and (project := node.machine.project(answer.project))
     ):
         active = state.as_project(project.regions).execution.active_window_id
-        wait_ms = retry_hints.until_open_ms(transition.window, active, board, now_ms)
+        wait_ms = retry_hints.compute_ms_until_open(transition.window, active, board, now_ms)
     else:
         return answer
     has_just_opened = wait_ms == 0 and answer.failing_guard == "window_open"

@@ -19,16 +19,16 @@ from cluster.storage import archive
 from cluster.storage.archive import ArchiveFolder, ArchivingCluster
 from swoosh import genesis, retention, wal
 from swoosh.decision import DecisionRecord
-from swoosh.errors import UNREADABLE, Corrupt
-from swoosh.genesis import Genesis, Origin
-from swoosh.hashing import hash_of_entries
-from swoosh.state import GENESIS_HASH
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.genesis import Genesis, RestoreOrigin
+from swoosh.hashing import hash_entries
+from swoosh.state import EMPTY_PROJECT_STATE_HASH
 from swoosh.wal import WalRecord
 
 
 def list_archiving_clusters(document: Genesis) -> list[ArchivingCluster]:
     """Return a cluster and those from which it was restored, the oldest first. All may have written to the archive."""
-    origins = [each.origin for each in genesis.lineage(document) if isinstance(each.origin, Origin)]
+    origins = [each.origin for each in genesis.iter_genesis_lineage(document) if isinstance(each.origin, RestoreOrigin)]
     earlier = [ArchivingCluster(genesis.cluster_id(origin.genesis), origin.index) for origin in reversed(origins)]
     return [*earlier, ArchivingCluster(genesis.cluster_id(document))]
 
@@ -52,12 +52,12 @@ class ArchiveCheck:
         """Check every project. A damaged file ends the check of its project only."""
         for project_id, _ in self._subject.store.projects():
             project = self._subject.store.project(project_id)
-            if project is not None and retention.erasure_of(project.regions):
+            if project is not None and retention.get_last_erasure(project.regions):
                 self.unchecked.append(f"the earlier records of {project_id}, which was erased")
                 continue
             try:
                 self._check_project(project_id)
-            except Corrupt as error:
+            except CorruptDataError as error:
                 self.findings.append(Finding("archive", project_id, str(error)))
 
     def _check_project(self, project_id: str) -> None:
@@ -89,19 +89,19 @@ class ArchiveCheck:
         """Yield a project's records, first from the archive and then from the store. Add missing ranges to ``gaps``."""
         store = self._subject.store
         removed, seq = store.removed_records(project_id), store.first_seq(project_id)
-        links = ChainHeads(0, "", self._initial_hashes.get(project_id, GENESIS_HASH), "", "")
+        links = ChainHeads(0, "", self._initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
         for each in archive.read_steps(self._folder, self._writers, project_id):
             if each.seq >= seq:
                 if store.record(project_id, each.seq) not in (None, each.step.record):
-                    raise Corrupt(f"{each.path}: record {each.seq} differs from the one that the node has")
+                    raise CorruptDataError(f"{each.path}: record {each.seq} differs from the one that the node has")
                 continue
             if each.seq > links.seq + 1:
                 gaps.append(range(links.seq + 1, each.seq))
                 links = _chain_heads_before(each)
             try:
                 links, record, _ = verify_next_step(project_id, links, each.step)
-            except Corrupt as error:
-                raise Corrupt(f"{each.path}, record {each.seq} or the one before it: {error}") from None
+            except CorruptDataError as error:
+                raise CorruptDataError(f"{each.path}, record {each.seq} or the one before it: {error}") from None
             self.records += 1
             yield record
         if removed is not None and links.seq < removed.seq:
@@ -111,7 +111,7 @@ class ArchiveCheck:
             reached = links._replace(ledger=ends.ledger) if gaps else links  # its digest covers the gaps too
             require_equal(f"the hashes after record {removed.seq}, the last one removed", ends, reached)
         while (data := store.record(project_id, seq)) is not None:
-            yield wal.decode(data)
+            yield wal.decode_wal_record(data)
             seq += 1
 
 
@@ -135,10 +135,12 @@ class _ArchivedTaskChecker:
         while unread and unread[-1][0] < record.seq:
             self._tasks |= archive.read_tasks(self._folder, unread.pop()[1])
         if missing := [name for name in names if name not in self._tasks]:
-            raise Corrupt(f"no file has the task {missing[0]}, which record {record.seq} has removed")
-        archived_hash = hash_of_entries({name: self._tasks.pop(name) for name in names})
+            raise CorruptDataError(f"no file has the task {missing[0]}, which record {record.seq} has removed")
+        archived_hash = hash_entries({name: self._tasks.pop(name) for name in names})
         if record.decided_on and archived_hash not in record.decided_on.values():
-            raise Corrupt(f"the archived tasks are not those that record {record.seq} has removed: {', '.join(names)}")
+            raise CorruptDataError(
+                f"the archived tasks are not those that record {record.seq} has removed: {', '.join(names)}"
+            )
         return len(names)
 
 
@@ -160,9 +162,11 @@ def _chain_heads_before(first: archive.ArchivedStep) -> ChainHeads:
     """Return the hashes that an archived step names as its predecessors."""
     try:
         decided = msgspec.json.decode(first.step.decision, type=DecisionRecord)
-    except UNREADABLE as error:
-        raise Corrupt(f"{first.path}: decision record does not decode: {error}") from None
-    return ChainHeads(first.seq - 1, wal.decode(first.step.record).prev_record_hash, None, decided.prev_dr, "")
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"{first.path}: decision record does not decode: {error}") from None
+    return ChainHeads(
+        first.seq - 1, wal.decode_wal_record(first.step.record).prev_record_hash, None, decided.prev_dr, ""
+    )
 
 
 def _convert_input(value: object, kind: Any) -> Any:

@@ -18,16 +18,16 @@ import structlog
 from cluster.integrity.keep_history import update_history
 from cluster.integrity.verify import IntegrityReport, verify_by_replay, verify_checkpoint, verify_projects
 from cluster.runtime import exits
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.system import end_with_parent
+from cluster.runtime.system import exit_when_parent_dies
 from cluster.storage.charts import packaged_chart
 from cluster.storage.history import LIMITS, HistoryLimits
 from cluster.storage.kv import KeyValue, StoreMissing
 from cluster.storage.snapshots import open_snapshot_store, remove_copies
 from swoosh import snapshot
-from swoosh.errors import Corrupt
-from swoosh.snapshot import Manifest
+from swoosh.errors import CorruptDataError
+from swoosh.snapshot import SnapshotManifest
 
 MODULE = "cluster.integrity.background"
 
@@ -55,7 +55,7 @@ async def check_in_background(
     if code == ExitCode.DIVERGED:
         return out
     if code == ExitCode.DAMAGED:
-        exits.fatal(ExitCode.DAMAGED, "a snapshot does not verify", **details, stderr=err)
+        exits.exit_fatally(ExitCode.DAMAGED, "a snapshot does not verify", **details, stderr=err)
     if code != 0 or msgspec.json.decode(out, type=IntegrityReport).unchecked:
         _log.warning("no determinism check", exit=code, **details, stderr=err)
     elif replayed:
@@ -67,7 +67,7 @@ async def check_in_background(
     return None
 
 
-async def verify_checkpoint_in_background(target: Path, manifest: Manifest) -> str | None:
+async def verify_checkpoint_in_background(target: Path, manifest: SnapshotManifest) -> str | None:
     """Check in another process that the checkpoint at ``target`` is the state that ``manifest`` describes.
 
     Return None, or what is wrong. A check that could not run counts as wrong.
@@ -82,11 +82,11 @@ async def _run_in_child_process(target: Path, module: str, *arguments: str) -> t
 
     Return its exit code, its output and the end of its error output. The code is 1 if it cannot be started.
     """
-    command = python_command(module, *arguments)
-    child = ChildProcess(command, stdout=Stream.PIPE, stderr=Stream.PIPE, group=ProcessGroup.INHERITED)
+    command = build_python_command(module, *arguments)
+    child = ChildProcess(command, stdout=StdioTarget.PIPE, stderr=StdioTarget.PIPE, group=ProcessGroup.INHERITED)
     process: Process | None = None
     try:
-        async with child.running() as process:
+        async with child.run_during_block() as process:
             out, err = await process.communicate()
             return await process.wait(), out.decode().strip(), err.decode()[-2000:]
     except OSError as error:
@@ -111,22 +111,22 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--manifest", help="check every row, and whether the state is the one described here")
     parser.add_argument("--history", nargs=3, help="where to keep the entries, and how many bytes and microseconds")
     parsed = parser.parse_args(arguments)
-    end_with_parent()
+    exit_when_parent_dies()
     with ExitStack() as stack:
         target = stack.enter_context(open_snapshot_store(parsed.target))
         base: KeyValue | None = None
         report: IntegrityReport | None = None
         unchecked: tuple[str, ...] = ()
         try:
-            with exits.raised():
+            with exits.raise_instead_of_exiting():
                 base = stack.enter_context(open_snapshot_store(parsed.base)) if parsed.base is not None else None
                 report = verify_by_replay(target, packaged_chart(), base) if parsed.replay else None
-        except (OSError, StoreMissing, exits.Stopped) as error:
-            if isinstance(error, exits.Stopped) and f"{parsed.base}." not in str(error.facts):  # the copy of the base
-                exits.fatal(error.code, error.reason, **error.facts)
+        except (OSError, StoreMissing, exits.FatalExit) as error:
+            if isinstance(error, exits.FatalExit) and f"{parsed.base}." not in str(error.facts):  # the copy of the base
+                exits.exit_fatally(error.code, error.reason, **error.facts)
             base, unchecked = None, (f"replay: the snapshot before cannot be read: {error}",)
         if parsed.manifest is not None:
-            report = verify_checkpoint(target, packaged_chart(), snapshot.decode(parsed.manifest.encode()))
+            report = verify_checkpoint(target, packaged_chart(), snapshot.decode_manifest(parsed.manifest.encode()))
         elif report is None:
             report = verify_projects(target, packaged_chart())
         if parsed.history is not None and not report.findings:
@@ -142,7 +142,7 @@ def _update_history(history: list[str], target: KeyValue, base: KeyValue | None)
     directory, size, age_us = history
     try:
         update_history(Path(directory), HistoryLimits(int(size), int(age_us)), target, base)
-    except (OSError, Corrupt) as error:
+    except (OSError, CorruptDataError) as error:
         sys.stderr.write(str(error))
 
 

@@ -15,9 +15,9 @@ from cluster.integrity.stored import Finding, StoreUnderCheck, shorten_value
 from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
-from swoosh.errors import UNREADABLE, Corrupt, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
 from swoosh.idempotency import LedgerEntry
-from swoosh.state import GENESIS_HASH, RemovedRecords
+from swoosh.state import EMPTY_PROJECT_STATE_HASH, RemovedRecords
 from swoosh.wal import WalRecord
 
 
@@ -30,13 +30,13 @@ def verify_state(subject: StoreUnderCheck) -> list[Finding]:
     for project_id, _ in subject.store.projects():
         try:
             subject.store.project(project_id)
-        except Corrupt as error:
+        except CorruptDataError as error:
             findings.append(Finding("state", project_id, str(error)))
     manifest = subject.store.manifest(subject.store.position().index)
     if manifest is not None and not findings:
         try:
-            snapshot.check(snapshot.decode(manifest), subject.create_machine())
-        except Corrupt as error:
+            snapshot.check(snapshot.decode_manifest(manifest), subject.create_machine())
+        except CorruptDataError as error:
             findings.append(Finding("state", "manifest", str(error)))
     return findings
 
@@ -63,7 +63,7 @@ def verify_chains(subject: StoreUnderCheck) -> Iterator[Finding]:
         try:
             for _ in verify_project_chain(subject.store, project_id, initial_hashes):
                 pass
-        except Corrupt as error:
+        except CorruptDataError as error:
             yield Finding("chain", project_id, str(error))
 
 
@@ -74,9 +74,10 @@ def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[
     state keeps of the last removed one.
 
     Raises:
-        Corrupt: a record, or what belongs to it, does not continue the chains, or they do not lead to the head.
+        CorruptDataError: a record, or what belongs to it, does not continue the chains, or they do not lead to the
+            head.
     """
-    links = ChainHeads(0, "", initial_hashes.get(project_id, GENESIS_HASH), "", "")
+    links = ChainHeads(0, "", initial_hashes.get(project_id, EMPTY_PROJECT_STATE_HASH), "", "")
     while True:
         data = store.record(project_id, links.seq + 1)
         if data is None:
@@ -87,12 +88,12 @@ def verify_project_chain(store: Store, project_id: str, initial_hashes: Mapping[
             continue
         try:
             links = _verify_stored_step(store, project_id, links, data)
-        except Corrupt as error:
-            raise Corrupt(f"{project_id} after seq {links.seq}: {error}") from None
+        except CorruptDataError as error:
+            raise CorruptDataError(f"{project_id} after seq {links.seq}: {error}") from None
         yield
     head = store.head(project_id)
     if head is None:
-        raise Corrupt(f"project {project_id} has lost its head row")
+        raise CorruptDataError(f"project {project_id} has lost its head row")
     reached = ChainHeads(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
     for name, claimed, computed in zip(ChainHeads._fields, reached, links, strict=True):
         if computed is not None:
@@ -105,8 +106,8 @@ def initial_state_hashes(subject: StoreUnderCheck) -> dict[str, str | None]:
     The chains of a restored cluster begin with the genesis of the first one. Only a node without a store has its own
     genesis for a while, until it has installed a peer's state.
     """
-    *_, first = genesis.lineage(subject.genesis)
-    if subject.store.position().index < restore.first_index(subject.genesis):
+    *_, first = genesis.iter_genesis_lineage(subject.genesis)
+    if subject.store.position().index < restore.compute_first_index(subject.genesis):
         first = subject.genesis
     try:
         return {project.id: project.state_hash for project in genesis.initial_projects(first, subject.chart)}
@@ -118,17 +119,19 @@ def verify_next_step(project_id: str, links: ChainHeads, step: StoredStep) -> tu
     """Verify that a step continues the chains. Return their new last hashes, its record and its ledger entry.
 
     Raises:
-        Corrupt: the record, or something that belongs to it, does not continue the chains.
+        CorruptDataError: the record, or something that belongs to it, does not continue the chains.
     """
     wal.check_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
-    record, record_hash = wal.decode(step.record), wal.record_hash(step.record)
+    record, record_hash = wal.decode_wal_record(step.record), wal.compute_record_hash(step.record)
     require_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
     derived = _derive_decision(record, record_hash, links.decision, step.decision)
     if step.decision != decision.encode(derived):
-        raise Corrupt("the decision record does not follow from the WAL record; one of them is altered or missing")
+        raise CorruptDataError(
+            "the decision record does not follow from the WAL record; one of them is altered or missing"
+        )
     submission.check(step.submission, record, derived.dr_id)
-    entry = idempotency.entry_of(record, record_hash, derived.dr_id)
-    ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)
+    entry = idempotency.build_ledger_entry(record, record_hash, derived.dr_id)
+    ledger = idempotency.advance_ledger_digest(links.ledger, record.idem_key, entry)
     return ChainHeads(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
 
 
@@ -150,7 +153,7 @@ def _is_key_reused(store: Store, record: WalRecord, entry: LedgerEntry | None) -
     The entry is then checked together with that later record.
     """
     later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
-    return later is not None and wal.decode(later).idem_key == record.idem_key
+    return later is not None and wal.decode_wal_record(later).idem_key == record.idem_key
 
 
 def _derive_decision(
@@ -163,9 +166,11 @@ def _derive_decision(
     """
     try:
         redactions = msgspec.json.decode(stored_decision or b"{}", type=_RedactionsField).redactions
-    except UNREADABLE as error:
-        raise Corrupt(f"decision record does not decode: {error}") from None
-    return decision.derive(record, record_hash, prev_dr, sorted(redactions, key=lambda path: -path.count(".")))
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"decision record does not decode: {error}") from None
+    return decision.derive_decision_record(
+        record, record_hash, prev_dr, sorted(redactions, key=lambda path: -path.count("."))
+    )
 
 
 class _RedactionsField(msgspec.Struct):
@@ -175,4 +180,4 @@ class _RedactionsField(msgspec.Struct):
 def require_equal(what: str, stored: object, expected: object) -> None:
     """Raise Corrupt, naming ``what``, unless the stored value equals the expected one."""
     if stored != expected:
-        raise Corrupt(f"{what}: stored is {shorten_value(stored)}, expected {shorten_value(expected)}")
+        raise CorruptDataError(f"{what}: stored is {shorten_value(stored)}, expected {shorten_value(expected)}")

@@ -33,7 +33,7 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
 from cluster.storage.store import Divergence, Store
-from swoosh.entry import CheckpointItem, MarkItem
+from swoosh.entry import CheckpointItem, HashRequestItem
 from swoosh.limits import CHECKPOINT_EVERY
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Code, Refused
@@ -56,7 +56,7 @@ def is_hash_report_due(applied: Applied, every: int = CHECKPOINT_EVERY) -> bool:
 
     That is so at regular intervals, at a mark, and after an internal error, which only this node may have had.
     """
-    marked = any(isinstance(note, MarkItem) for note in applied.notes)
+    marked = any(isinstance(note, HashRequestItem) for note in applied.notes)
     return marked or applied.position.index % every == 0 or _had_internal_error(applied)
 
 
@@ -139,7 +139,7 @@ class Checkpointer:
         self._stop_if_diverged()
         reason = "replaying the log does not give what is stored"
         is_shared = self._last_checkpoint_index >= index
-        exits.fatal(ExitCode.DIVERGED, reason, at=index, others_agree=is_shared, report=report, next=RUNBOOK)
+        exits.exit_fatally(ExitCode.DIVERGED, reason, at=index, others_agree=is_shared, report=report, next=RUNBOOK)
 
     def on_role(self, role: Role) -> None:
         """React to a change of this node's role. Reports are kept, since they are about committed entries."""
@@ -275,9 +275,9 @@ class Checkpointer:
         wanted = self._wanted or (self.halted is not None and not reachable <= self._marked_for)
         if wanted and not self._in_flight and self._clock.monotonic() - self._marked_at >= MARK_SECONDS:
             self._marked_at, self._marked_for, self._wanted = self._clock.monotonic(), reachable, False
-            self._append_note(MarkItem())
+            self._append_note(HashRequestItem())
 
-    def _append_note(self, note: CheckpointItem | MarkItem) -> None:
+    def _append_note(self, note: CheckpointItem | HashRequestItem) -> None:
         if not self._in_flight:
             self._in_flight = True
             self._proposals.enqueue_note(note, self._on_note_done)
@@ -301,7 +301,7 @@ def exit_if_diverged(store: Store) -> None:
     """End the process if the store's state is known to be wrong. This holds at every start until it is replaced."""
     divergence = store.divergence
     if divergence is not None:
-        exits.fatal(
+        exits.exit_fatally(
             ExitCode.DIVERGED,
             "this node computed a different state than the majority; it runs again once a peer's snapshot has "
             "replaced that state",

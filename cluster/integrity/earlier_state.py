@@ -23,21 +23,21 @@ from typing import IO, Any
 import msgspec
 
 from cluster.integrity.replay import LogReplay
-from cluster.runtime.system import end_with_parent
+from cluster.runtime.system import exit_when_parent_dies
 from cluster.storage import history
 from cluster.storage.charts import packaged_chart
 from cluster.storage.history import History, HistoryEntry, HistoryPart, LogMark
 from swoosh import diff, idempotency, state
 from swoosh import entry as log_entry
 from swoosh.chart import Chart
-from swoosh.entry import BatchItem, FactItem, Item, LogEntry, Note, ProposalItem
-from swoosh.errors import ChartError, Corrupt
-from swoosh.facts import Known
+from swoosh.entry import FactItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem
+from swoosh.errors import ChartError, CorruptDataError
+from swoosh.facts import StoredFact
 from swoosh.machine import Applied, Machine, MemorySource
-from swoosh.outcome import Accepted, Change
+from swoosh.outcome import Accepted, FieldChange
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.reducer import Place
-from swoosh.restore import LEFT_OUT, RESTORED
+from swoosh.restore import RESTORE_INDEX_GAP, RESTORED_RECORD_NAME
 from swoosh.state import Project, Row
 
 TOO_OLD = "it is older than what is kept"
@@ -77,7 +77,7 @@ class PastStateQuery(msgspec.Struct, frozen=True):
 
     def next_index(self, index: int) -> int:
         """Return the index of the entry that follows ``index``. A restore leaves out some indexes."""
-        return index + (LEFT_OUT if any(index == each.last for each in self.earlier) else 1)
+        return index + (RESTORE_INDEX_GAP if any(index == each.last for each in self.earlier) else 1)
 
 
 class ReplayedStep(msgspec.Struct, frozen=True):
@@ -89,7 +89,7 @@ class ReplayedStep(msgspec.Struct, frozen=True):
     signer: str
     on_behalf_of: str
     hlc: str
-    changes: tuple[Change, ...]
+    changes: tuple[FieldChange, ...]
 
 
 class ReconstructedState(msgspec.Struct, frozen=True, tag="Earlier"):
@@ -129,7 +129,7 @@ class _ProposalNames(msgspec.Struct):
 
 def main() -> int:
     """Read one query from standard input, and write its result to standard output."""
-    end_with_parent()
+    exit_when_parent_dies()
     os.nice(NICENESS)
     frames, output = history.read_frames(sys.stdin.buffer.read), sys.stdout.buffer
     _send_frame(output, answer_query(_receive_frame(frames, PastStateQuery), frames, output, packaged_chart()))
@@ -155,7 +155,7 @@ def answer_query(query: PastStateQuery, frames: Iterator[bytes], output: IO[byte
         return _replay_events(query, parts[0], events, at, ledger, chart)
     except FileNotFoundError:
         return StateNotKept(TOO_OLD)  # it was removed by now
-    except (Corrupt, ChartError) as error:
+    except (CorruptDataError, ChartError) as error:
         return StateNotKept(str(error))
 
 
@@ -178,7 +178,7 @@ def _collect_events(
     """Collect the events that concern the project up to the requested position, and that position's last entry.
 
     Raises:
-        Corrupt: entries are missing or damaged.
+        CorruptDataError: entries are missing or damaged.
     """
     events, at, about = list[ReplayEvent](), parts[0].begin, frozenset((query.project, CLUSTER))
     for place, event in _iterate_log(query, parts, newer):
@@ -187,7 +187,7 @@ def _collect_events(
         if place.index <= at.index:
             continue  # the node sent it, but the history has it by now
         if place.index != query.next_index(at.index):
-            raise Corrupt(f"entry {query.next_index(at.index)} is not kept")
+            raise CorruptDataError(f"entry {query.next_index(at.index)} is not kept")
         following = LogMark(place.index, max(at.stamp_us, place.stamp_us))
         if not _includes_entry(query.upto, following):
             break
@@ -198,7 +198,7 @@ def _collect_events(
             events.append((*event[:2], event[2]._replace(items=items)))
     else:
         if at.index < query.upto.index:
-            raise Corrupt(f"entry {query.next_index(at.index)} is not kept")
+            raise CorruptDataError(f"entry {query.next_index(at.index)} is not kept")
     return events, at
 
 
@@ -221,7 +221,7 @@ def _decode_entry(entry: HistoryEntry) -> tuple[LogMark, FilteredEntry | None]:
     index, term, data = entry
     if data is None:
         return LogMark(index, 0), None
-    decoded = log_entry.decode(data)
+    decoded = log_entry.decode_entry(data)
     return LogMark(index, decoded.stamp_us), (index, term, decoded)
 
 
@@ -237,7 +237,7 @@ def _filter_items(items: Iterable[Item | Note], about: frozenset[str]) -> Iterat
             case ProposalItem():
                 if _decode_names(item).project in about:
                     yield item
-            case BatchItem(proposals=proposals):
+            case SignedBatchItem(proposals=proposals):
                 chosen = tuple(each for each in proposals if _decode_names(each).project in about)
                 if chosen:
                     yield item._replace(proposals=chosen)
@@ -252,7 +252,7 @@ def _keys_in_batches(entry: LogEntry) -> Iterator[LedgerKey]:
 
     A single proposal enters the log only if it changes something, but a batch enters as a whole.
     """
-    batches = (item for item in entry.items if isinstance(item, BatchItem))
+    batches = (item for item in entry.items if isinstance(item, SignedBatchItem))
     for named in (_decode_names(each) for batch in batches for each in batch.proposals):
         yield named.project, named.idem_key
 
@@ -268,9 +268,9 @@ def _load_initial_state(part: HistoryPart, project: str, ledger: list[LedgerRow]
     """
     opening, rows = history.read_state(part, frozenset((project, CLUSTER)))
     source = MemorySource((), opening.position)
-    decoded = ((name, key, idempotency.decode(row)) for name, key, row in ledger)
+    decoded = ((name, key, idempotency.decode_ledger_entry(row)) for name, key, row in ledger)
     earlier = tuple(each for each in decoded if each[2].index <= opening.position.index)
-    facts = tuple(msgspec.json.decode(fact, type=Known) for fact in opening.facts)
+    facts = tuple(msgspec.json.decode(fact, type=StoredFact) for fact in opening.facts)
     source.commit(Applied(opening.position, rows=tuple(rows), ledger=earlier, facts=facts))
     return source
 
@@ -306,13 +306,15 @@ def _replay_events(
             at = place
             break
     project = replay.machine.project(query.project)
-    return ReconstructedState(at, [] if project is None else list(state.rows_changed(None, project)), steps)
+    return ReconstructedState(at, [] if project is None else list(state.iter_changed_rows(None, project)), steps)
 
 
 def _explain_entry(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
     """Yield the steps by which a log entry will change a project, without applying the entry."""
-    layer = machine.pending.open()
-    outcomes = layer.explained([outcome for item in entry.items for outcome in layer.judge(place, item)])
+    layer = machine.pending.open_overlay()
+    outcomes = layer.attach_field_changes(
+        [outcome for item in entry.items for outcome in layer.evaluate_item(place, item)]
+    )
     accepted = (each for each in outcomes if isinstance(each, Accepted) and not each.duplicate)
     for record, outcome in zip((step.record for step in layer.steps), accepted, strict=True):
         if record.project == project:
@@ -324,8 +326,8 @@ def _explain_restore(before: Project | None, after: Project | None, index: int) 
     """Yield the step by which the restore of a cluster changed a project. Only ``@cluster`` has such a step."""
     if before is not None and after is not None and before.seq != after.seq:
         last = after.regions.hlc_last
-        changes = tuple(diff.changes(before.regions, after.regions))
-        yield ReplayedStep(index, after.seq, RESTORED, last.signer, "", last.hlc, changes)
+        changes = tuple(diff.diff_regions(before.regions, after.regions))
+        yield ReplayedStep(index, after.seq, RESTORED_RECORD_NAME, last.signer, "", last.hlc, changes)
 
 
 def _receive_frame(frames: Iterator[bytes], kind: Any) -> Any:

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from swoosh.chart import Chart
 from swoosh.idempotency import LedgerEntry
-from swoosh.machine import Applied, Machine, Source
+from swoosh.machine import Applied, Machine, StateSource
 
 
 class LogReplay:
     """Applies log entries on top of the state ``base``, and keeps all changes and idempotency keys in memory."""
 
-    def __init__(self, chart: Chart, cluster_id: str, base: Source) -> None:
+    def __init__(self, chart: Chart, cluster_id: str, base: StateSource) -> None:
         self._ledger: dict[tuple[str, str], LedgerEntry] = {}
         self._base_ledger = base.ledger
         self.position, self.projects, self.project, self.facts = base.position, base.projects, base.project, base.facts

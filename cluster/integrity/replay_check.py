@@ -14,20 +14,22 @@ from cluster.storage.history import HistoryEntry
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh import submission
-from swoosh.catalog import Registry
-from swoosh.entry import NOTES, CheckpointItem, ProposalItem, signers_of
-from swoosh.errors import UNDECODABLE, Corrupt
-from swoosh.machine import Applied, Source
+from swoosh.catalog import SharedRegistry
+from swoosh.entry import NOTE_TYPES, CheckpointItem, ProposalItem, list_item_signers
+from swoosh.errors import DECODE_ERRORS, CorruptDataError
+from swoosh.machine import Applied, StateSource
 from swoosh.outcome import Refused
 
 
-def find_replay_differences(subject: StoreUnderCheck, base: Source | None, *, audited: bool = False) -> list[Finding]:
+def find_replay_differences(
+    subject: StoreUnderCheck, base: StateSource | None, *, audited: bool = False
+) -> list[Finding]:
     """Replay the log from ``base`` or from the genesis, and return the first difference from the store.
 
     With ``audited``, also return a finding for each signer that was not registered.
 
     Raises:
-        Corrupt: the base is damaged, or entries after it are missing.
+        CorruptDataError: the base is damaged, or entries after it are missing.
         ChartError: this build lacks a chart that must judge an entry.
     """
     replay, stored = subject.create_replay(base), subject.create_machine()
@@ -49,13 +51,13 @@ def find_replay_differences(subject: StoreUnderCheck, base: Source | None, *, au
     return [*unregistered, Finding("replay", f"index {stored.position.index}", reason)]
 
 
-def _find_unregistered_signers(entry: HistoryEntry, registry: Registry) -> Iterator[Finding]:
+def _find_unregistered_signers(entry: HistoryEntry, registry: SharedRegistry) -> Iterator[Finding]:
     """Yield a finding for each signer in a log entry that was not registered, or was revoked, before that entry."""
     index, _, data = entry
     try:
-        items = () if data is None else log_entry.decode(data).items
-        signers = [() if isinstance(item, NOTES) else signers_of(item) for item in items]
-    except (Corrupt, *UNDECODABLE):
+        items = () if data is None else log_entry.decode_entry(data).items
+        signers = [() if isinstance(item, NOTE_TYPES) else list_item_signers(item) for item in items]
+    except (CorruptDataError, *DECODE_ERRORS):
         return  # verify_signatures reports this
     for number, (item, names) in enumerate(zip(items, signers, strict=True)):
         unsigned = isinstance(item, ProposalItem) and item.trusted

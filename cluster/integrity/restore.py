@@ -17,7 +17,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.integrity import stored, verify
 from cluster.integrity.keep_history import update_history
 from cluster.integrity.store_files import create_journal
@@ -32,10 +32,10 @@ from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh import restore, snapshot
 from swoosh.chart import Chart
-from swoosh.errors import ChartError, Corrupt
-from swoosh.genesis import Genesis, Origin
+from swoosh.errors import ChartError, CorruptDataError
+from swoosh.genesis import Genesis, RestoreOrigin
 from swoosh.machine import Machine, Position
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 _END = b"\xff" * 9  # greater than every key
 
@@ -50,7 +50,7 @@ class RestoredState:
 
     store: Path
     history: History
-    origin: Origin
+    origin: RestoreOrigin
     chart_hash: str
     completeness: str
 
@@ -75,7 +75,9 @@ def load_from_snapshot(path: Path, store: Path, chart: Chart) -> RestoredState:
         manifest = read_manifest(path)
         _copy_store_files(path, store)
     else:
-        raise Corrupt(f"{path} is no snapshot: it has no {MANIFEST_NAME}; for a node's directory use --from-store")
+        raise CorruptDataError(
+            f"{path} is no snapshot: it has no {MANIFEST_NAME}; for a node's directory use --from-store"
+        )
     completeness = f"complete up to index {manifest.last_applied_index}; later entries of that cluster are not in it"
     with _open_copy(path, store) as database:
         return RestoredState(
@@ -96,7 +98,9 @@ def load_from_store(path: Path, store: Path, chart: Chart) -> RestoredState:
         left_out = f"; earlier states are left out: {error}"
     with _open_copy(path, store) as database:
         committed, last = apply_remaining_entries(database, chart)
-        manifest = snapshot.describe(stored.open_for_check(database, chart).create_machine(), Store(database).last_hlc)
+        manifest = snapshot.build_manifest(
+            stored.open_for_check(database, chart).create_machine(), Store(database).last_hlc
+        )
         completeness = _describe_completeness(committed, last) + left_out
         return RestoredState(
             store, history, verify_origin(database, chart, manifest), manifest.chart_hash, completeness
@@ -122,9 +126,11 @@ def _read_last_position(path: Path) -> tuple[int, int]:
 def _find_stopped_store(path: Path) -> Path:
     source = current_store_path(path)
     if not (source / "CURRENT").exists():
-        raise Corrupt(f"{path} is no node's directory: there is no store at {source}")
+        raise CorruptDataError(f"{path} is no node's directory: there is no store at {source}")
     if kv.is_open(source):
-        raise Corrupt(f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save")
+        raise CorruptDataError(
+            f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save"
+        )
     return source
 
 
@@ -138,8 +144,8 @@ def _open_copy(path: Path, store: Path) -> Iterator[KeyValue]:
     try:
         with closing(RocksKeyValue.open(store)) as database:
             yield database
-    except (Corrupt, ChartError) as error:
-        raise Corrupt(f"{path} cannot be restored: {error}") from None
+    except (CorruptDataError, ChartError) as error:
+        raise CorruptDataError(f"{path} cannot be restored: {error}") from None
 
 
 def _copy_store_files(source: Path, target: Path) -> None:
@@ -175,28 +181,30 @@ def _describe_completeness(committed: int, last: int) -> str:
     )
 
 
-def verify_origin(database: KeyValue, chart: Chart, manifest: Manifest) -> Origin:
+def verify_origin(database: KeyValue, chart: Chart, manifest: SnapshotManifest) -> RestoreOrigin:
     """Verify a state, and return the record that identifies it as the origin of the new cluster."""
     subject = stored.open_for_check(database, chart)
     _require_known_chart(subject.create_machine())
     if subject.store.divergence is not None:
-        raise Corrupt("the majority had computed another state than this node: use another node's store, or a backup")
+        raise CorruptDataError(
+            "the majority had computed another state than this node: use another node's store, or a backup"
+        )
     report = verify.verify_checkpoint(database, chart, manifest)
     for finding in report.findings:
-        raise Corrupt(finding.reason)
-    return Origin(subject.genesis, manifest.last_applied_index, manifest.term, manifest.cluster_hash)
+        raise CorruptDataError(finding.reason)
+    return RestoreOrigin(subject.genesis, manifest.last_applied_index, manifest.term, manifest.cluster_hash)
 
 
 def _require_known_chart(machine: Machine) -> None:
     if machine.lacking is not None:
-        raise Corrupt(f"chart {machine.lacking} was in force, and this release lacks it: use a newer one")
+        raise CorruptDataError(f"chart {machine.lacking} was in force, and this release lacks it: use a newer one")
 
 
 # --- the new cluster --------------------------------------------------------------------------------------------------
 
 
 def create_restored_stores(
-    nodes: Sequence[Config], earlier: RestoredState, genesis: Genesis, chart: Chart, entropy: Entropy, now_us: int
+    nodes: Sequence[NodeConfig], earlier: RestoredState, genesis: Genesis, chart: Chart, entropy: Entropy, now_us: int
 ) -> None:
     """Create the stores of all nodes of the new cluster, synced, and remove the copy.
 
@@ -227,7 +235,7 @@ def create_restored_stores(
 def convert_to_new_cluster(database: KeyValue, genesis: Genesis, chart: Chart, now_us: int) -> Position:
     """Turn a copy of the earlier state into the first state of the new cluster, and return its position."""
     subject = stored.open_for_check(database, chart)
-    applied = restore.first_entry(subject.create_machine(), subject.store.last_hlc, genesis, now_us)
+    applied = restore.build_restore_entry(subject.create_machine(), subject.store.last_hlc, genesis, now_us)
     _remove_node_data(database)
     at, documents = applied.position, {"genesis": genesis_document.encode(genesis)}
     before = Position(at.index - 1, at.term, at.stamp_us - 1)
@@ -249,14 +257,14 @@ def _remove_node_data(database: KeyValue) -> None:
     database.write(batch, sync=True)
 
 
-def _take_snapshot(settings: Config, database: KeyValue, genesis: Genesis, chart: Chart) -> None:
+def _take_snapshot(settings: NodeConfig, database: KeyValue, genesis: Genesis, chart: Chart) -> None:
     """Take a new node's first snapshot, and start its history with the same state.
 
     The node's next snapshot is replayed from this one, and a peer without a store installs it.
     """
     store, shelf = Store(database), DiskSnapshotStorage(settings.snapshots_path)
     machine = Machine(chart, genesis_document.cluster_id(genesis), store)
-    manifest, index = snapshot.describe(machine, store.last_hlc), machine.position.index
+    manifest, index = snapshot.build_manifest(machine, store.last_hlc), machine.position.index
     store.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=index)
     shelf.checkpoint(database, index)
     shelf.finish_blocking(manifest)

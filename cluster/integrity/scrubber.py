@@ -29,7 +29,7 @@ from cluster.storage.kv import Family
 from cluster.storage.store import Store, unwrap_row
 from swoosh import canonical
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.genesis import Genesis
 from swoosh.machine import Machine
 
@@ -70,7 +70,7 @@ class StoreScrubber:
         """Verify the whole store in repeated passes, until cancelled.
 
         Raises:
-            Corrupt: stored data differs from what was written; the text names it and both hashes.
+            CorruptDataError: stored data differs from what was written; the text names it and both hashes.
         """
         await self._clock.sleep(min(FIRST_AFTER_SECONDS, self._period / 10))
         while True:
@@ -126,7 +126,7 @@ class StoreScrubber:
         """Verify the whole store, yielding after each step. Entries applied meanwhile may or may not be read.
 
         Raises:
-            Corrupt: stored data differs from what was written.
+            CorruptDataError: stored data differs from what was written.
         """
         for family in sorted(Family, key=lambda each: each is not Family.HEAD):  # heads tell how much there is to read
             self.reading = family.value
@@ -163,4 +163,4 @@ class StoreScrubber:
         in_memory = None if fact is None else canonical.encode(fact)
         stored = data if data == in_memory else self._store.fact(key)
         if stored != in_memory:
-            raise Corrupt(f"fact {key!r} is stored as {stored!r}, in memory it is {in_memory!r}")
+            raise CorruptDataError(f"fact {key!r} is stored as {stored!r}, in memory it is {in_memory!r}")

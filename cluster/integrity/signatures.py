@@ -11,9 +11,9 @@ from cluster.integrity.stored import Finding, StoreUnderCheck, decode_object
 from cluster.storage.history import HistoryEntry
 from swoosh import entry as log_entry
 from swoosh import facts, principal, proposal, signing
-from swoosh.entry import NOTES, BatchItem, FactItem, Item, Note, ProposalItem
-from swoosh.errors import Corrupt, Malformed
-from swoosh.quorum import votes_in
+from swoosh.entry import NOTE_TYPES, FactItem, Item, Note, ProposalItem, SignedBatchItem
+from swoosh.errors import CorruptDataError, Malformed
+from swoosh.quorum import extract_votes
 
 
 def verify_signatures(entries: Iterable[HistoryEntry], subject: StoreUnderCheck) -> Iterator[Finding]:
@@ -22,40 +22,42 @@ def verify_signatures(entries: Iterable[HistoryEntry], subject: StoreUnderCheck)
         if data is None:
             continue
         try:
-            entry = log_entry.decode(data)
-        except Corrupt as error:
+            entry = log_entry.decode_entry(data)
+        except CorruptDataError as error:
             yield Finding("signature", f"index {index}", str(error))
             continue
-        with_entry_chart = subject._replace(chart=subject.chart.find(entry.chart_hash) or subject.chart)
+        with_entry_chart = subject._replace(chart=subject.chart.find_by_hash(entry.chart_hash) or subject.chart)
         for number, item in enumerate(entry.items):
             for reason in _find_signature_errors(item, with_entry_chart):
                 yield Finding("signature", f"index {index} item {number}", reason)
 
 
 def _find_signature_errors(item: Item | Note, subject: StoreUnderCheck) -> Iterator[str]:
-    if isinstance(item, NOTES):
+    if isinstance(item, NOTE_TYPES):
         return  # no proposal, so no signature
     try:
         match item:
             case ProposalItem():
                 yield from _find_proposal_errors(item, subject)
-            case BatchItem(signer=signer, signature=signature, proposals=members):
-                covered = signing.batch_preimage([decode_object(member.sent) for member in members], subject.cluster_id)
+            case SignedBatchItem(signer=signer, signature=signature, proposals=members):
+                covered = signing.build_batch_preimage(
+                    [decode_object(member.sent) for member in members], subject.cluster_id
+                )
                 if not _is_valid_signature(signer, covered, signature):
                     yield f"the batch is not signed by {signer}"
                 for member in members:
                     yield from _find_batch_member_errors(member, signer, subject)
             case FactItem(sent=sent):
-                fact = facts.decode(sent)
-                covered = signing.fact_preimage(decode_object(sent), subject.cluster_id)
+                fact = facts.decode_fact(sent)
+                covered = signing.build_fact_preimage(decode_object(sent), subject.cluster_id)
                 if not _is_valid_signature(fact.provider, covered, fact.signature or ""):
                     yield f"the fact is not signed by {fact.provider}"
-    except (Malformed, Corrupt) as error:
+    except (Malformed, CorruptDataError) as error:
         yield str(error)
 
 
 def _find_proposal_errors(item: ProposalItem, subject: StoreUnderCheck) -> Iterator[str]:
-    document, sent = decode_object(item.sent), proposal.decode(item.sent)
+    document, sent = decode_object(item.sent), proposal.decode_proposal(item.sent)
     if not item.trusted:
         if not _is_valid_signature(
             sent.signer, signing.proposal_preimage(document, subject.cluster_id), sent.signature or ""
@@ -67,16 +69,16 @@ def _find_proposal_errors(item: ProposalItem, subject: StoreUnderCheck) -> Itera
 
 
 def _find_batch_member_errors(item: ProposalItem, signer: str, subject: StoreUnderCheck) -> Iterator[str]:
-    sent = proposal.decode(item.sent)
+    sent = proposal.decode_proposal(item.sent)
     if item.trusted or sent.signature is not None or principal.normalise(sent.signer) != signer:
         yield f"a proposal in the batch is not {signer}'s"
     yield from _find_vote_errors(item, subject)
 
 
 def _find_vote_errors(item: ProposalItem, subject: StoreUnderCheck) -> Iterator[str]:
-    form = proposal.read(item.sent, item.trusted)
-    transition = subject.chart.of(form.project).resolve(form.transition)
-    votes = votes_in(transition.name if transition else "", form.inputs, subject.cluster_id, form.project)
+    form = proposal.parse_proposal(item.sent, item.trusted)
+    transition = subject.chart.get_statechart(form.project).find_transition(form.transition)
+    votes = extract_votes(transition.name if transition else "", form.inputs, subject.cluster_id, form.project)
     good = {
         principal.normalise(vote.voter)
         for vote in votes
@@ -87,5 +89,5 @@ def _find_vote_errors(item: ProposalItem, subject: StoreUnderCheck) -> Iterator[
 
 
 def _is_valid_signature(signer: str, covered: bytes, signature: str) -> bool:
-    key = principal.key_of(signer)
+    key = principal.parse_public_key(signer)
     return key is not None and signing.verify(key, covered, signature)

@@ -18,7 +18,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.integrity import verify
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
@@ -35,7 +35,7 @@ from cluster.storage.sync_marker import FileWitness
 from swoosh import genesis as genesis_document
 from swoosh import restore
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.genesis import Genesis
 
 INCARNATION_BYTES = 16
@@ -64,7 +64,7 @@ class StoreCondition:
 
 
 def create_store(
-    settings: Config, genesis: Genesis, chart: Chart, entropy: Entropy, *, rejoining: bool = False
+    settings: NodeConfig, genesis: Genesis, chart: Chart, entropy: Entropy, *, rejoining: bool = False
 ) -> None:
     """Create a node's store with an empty log, the genesis state and the witness file, and sync them.
 
@@ -72,9 +72,9 @@ def create_store(
         FileExistsError: there is already a store or a witness.
     """
     kv = RocksKeyValue.create(settings.store_path)
-    rows, documents = genesis_document.initial_rows(genesis, chart), {"genesis": genesis_document.encode(genesis)}
+    rows, documents = genesis_document.build_initial_rows(genesis, chart), {"genesis": genesis_document.encode(genesis)}
     store = Store.create(kv, rows, ORIGIN, documents)
-    create_journal(settings, kv, entropy, term=restore.first_term(genesis), rejoining=rejoining)
+    create_journal(settings, kv, entropy, term=restore.compute_first_term(genesis), rejoining=rejoining)
     if not genesis.origin:  # the genesis of a restored cluster does not hold its state
         History(settings.history_path).start_part(store)
     kv.close()
@@ -83,7 +83,7 @@ def create_store(
 
 
 def create_journal(
-    settings: Config, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
+    settings: NodeConfig, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
 ) -> None:
     """Give a store its own log, witness file, and Raft term and vote. The arguments are those of ``Journal.create``."""
     with closing(FileWitness.create(settings.witness_path)) as witness:
@@ -99,22 +99,22 @@ def create_journal(
         )
 
 
-def give_to_owner(settings: Config) -> None:
+def give_to_owner(settings: NodeConfig) -> None:
     """Give the files that this process made as root to the owner of the data directory. Call it with a closed store."""
     names = ("store*", "witness*", "history*", f"{INCOMING_NAME}*", f"{CURRENT_NAME}*", f"{READY_NAME}*")
     made = [path for name in names for path in settings.data_dir.glob(name)]
-    owners.give_all([*made, settings.snapshots_path], settings.data_dir)
+    owners.chown_to_directory_owner([*made, settings.snapshots_path], settings.data_dir)
 
 
-def check_access(settings: Config) -> None:
+def check_access(settings: NodeConfig) -> None:
     """End the process with MISCONFIGURED if its user may not open the store."""
 
     def check(path: Path, mode: str) -> None:
         try:
             path.open(mode).close()
         except PermissionError:
-            reason = f"the store is closed: {owners.refusal(path, settings.data_dir)}"
-            exits.fatal(ExitCode.MISCONFIGURED, reason, path=str(path))
+            reason = f"the store is closed: {owners.explain_permission_error(path, settings.data_dir)}"
+            exits.exit_fatally(ExitCode.MISCONFIGURED, reason, path=str(path))
         except OSError:
             pass  # a file that is missing or damaged is reported by what needs it
 
@@ -124,7 +124,7 @@ def check_access(settings: Config) -> None:
     check(settings.witness_path, "r+b")
 
 
-def diagnose_store(settings: Config, chart: Chart | None = None) -> StoreCondition:
+def diagnose_store(settings: NodeConfig, chart: Chart | None = None) -> StoreCondition:
     """Find out what `serve` would say about the store, without changing it.
 
     This covers what `serve` checks at its start. With `chart` it also reads everything, as `serve` does later, which
@@ -133,7 +133,7 @@ def diagnose_store(settings: Config, chart: Chart | None = None) -> StoreConditi
     try:
         with ExitStack() as stack:
             stack.callback(give_to_owner, settings)
-            stack.enter_context(exits.raised())
+            stack.enter_context(exits.raise_instead_of_exiting())
             check_access(settings)
             kv = stack.enter_context(closing(RocksKeyValue.open(settings.store_path)))
             witness = stack.enter_context(closing(FileWitness.open(settings.witness_path)))
@@ -143,18 +143,18 @@ def diagnose_store(settings: Config, chart: Chart | None = None) -> StoreConditi
             if chart is not None and (findings := verify.verify_store(kv, chart).findings):
                 return StoreCondition(ExitCode.DAMAGED, str(findings[0]))
             return StoreCondition(None, "the store is healthy", journal.rejoining)
-    except exits.Stopped as stop:
+    except exits.FatalExit as stop:
         return StoreCondition(stop.code, stop.reason)
-    except (StoreMissing, FileNotFoundError, Corrupt) as error:
+    except (StoreMissing, FileNotFoundError, CorruptDataError) as error:
         return StoreCondition(ExitCode.DAMAGED, str(error))
 
 
-def is_installing(settings: Config) -> bool:
+def is_installing(settings: NodeConfig) -> bool:
     """Return whether a snapshot from a peer is ready to replace this store's state."""
     return (settings.data_dir / READY_NAME).exists()
 
 
-def set_aside(settings: Config) -> list[Path]:
+def set_aside(settings: NodeConfig) -> list[Path]:
     """Rename store, witness, snapshots and an unfinished install to `<name>.damaged-<n>`. Return the new paths.
 
     The store is moved first: if this is interrupted, a witness without a store still shows that the store is lost.
@@ -165,19 +165,19 @@ def set_aside(settings: Config) -> list[Path]:
     )
 
 
-def set_snapshots_aside(settings: Config) -> list[Path]:
+def set_snapshots_aside(settings: NodeConfig) -> list[Path]:
     """Move only the snapshots and the history aside. They may hold the wrong state too, and peers borrow snapshots."""
     return _move_aside(settings, [*_list_snapshot_directories(settings), settings.history_path])
 
 
-def _list_snapshot_directories(settings: Config) -> list[Path]:
+def _list_snapshot_directories(settings: NodeConfig) -> list[Path]:
     """List the snapshots one by one, because their parent may be a mount point, which cannot be renamed."""
     return sorted(
         path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_snapshot_directory(path)
     )
 
 
-def _move_aside(settings: Config, paths: list[Path]) -> list[Path]:
+def _move_aside(settings: NodeConfig, paths: list[Path]) -> list[Path]:
     number, cleaned = 1, read_cleaned_marker(settings.store_path)
     while any(_damaged_path(path, number).exists() for path in paths):
         number += 1

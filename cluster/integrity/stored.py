@@ -16,9 +16,9 @@ from cluster.storage.store import ORIGIN, Store
 from cluster.storage.sync_marker import MemoryWitness
 from swoosh import genesis
 from swoosh.chart import Chart
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.genesis import Genesis
-from swoosh.machine import Machine, MemorySource, Source
+from swoosh.machine import Machine, MemorySource, StateSource
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -45,7 +45,7 @@ class StoreUnderCheck(NamedTuple):
         """Create a state machine that reads from this store."""
         return Machine(self.chart, self.cluster_id, self.store)
 
-    def create_replay(self, base: Source | None = None) -> LogReplay:
+    def create_replay(self, base: StateSource | None = None) -> LogReplay:
         """Create a replay that starts from the state ``base``, or from the genesis."""
         if base is None:
             base = MemorySource(genesis.initial_projects(self.genesis, self.chart), ORIGIN)
@@ -56,13 +56,13 @@ def open_for_check(kv: KeyValue, chart: Chart) -> StoreUnderCheck:
     """Read the state and the genesis of a store, so that the store can be checked.
 
     Raises:
-        Corrupt: it holds no state or no genesis.
+        CorruptDataError: it holds no state or no genesis.
     """
     store = Store(kv)
     document = store.meta("genesis")
     if document is None:
-        raise Corrupt("the store holds no genesis document")
-    return StoreUnderCheck(store, chart, genesis.decode(document))
+        raise CorruptDataError("the store holds no genesis document")
+    return StoreUnderCheck(store, chart, genesis.decode_genesis(document))
 
 
 def first_log_index(kv: KeyValue) -> int:
@@ -79,14 +79,14 @@ def read_log(kv: KeyValue, first: int, last: int) -> Iterator[HistoryEntry]:
     """Yield the entries ``first`` to ``last`` of the log in a store. A damaged log ends the process.
 
     Raises:
-        Corrupt: the log does not reach that far.
+        CorruptDataError: the log does not reach that far.
     """
     journal, index = _open_journal(kv), first
     while index <= last:
         base = journal.first_index
         entries = journal[index - base : last + 1 - base] if index >= base else []
         if not entries:
-            raise Corrupt(f"the log holds {base} to {journal.last_index}; entry {index} is not there")
+            raise CorruptDataError(f"the log holds {base} to {journal.last_index}; entry {index} is not there")
         for command, at, term in entries:
             yield at, term, payload_of(command)
         index += len(entries)
@@ -101,8 +101,8 @@ def decode_object(sent: bytes) -> dict[str, Any]:
     """Decode a stored JSON object. Raise Corrupt if the data is not one."""
     try:
         return msgspec.json.decode(sent, type=dict[str, Any])
-    except UNREADABLE as error:
-        raise Corrupt(f"object does not decode: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"object does not decode: {error}") from None
 
 
 def shorten_value(value: object) -> str:

@@ -20,8 +20,8 @@ from cluster.storage.kv import KeyValue
 from cluster.storage.store import ORIGIN, Checkpoint, Store, unwrap_row
 from swoosh import snapshot
 from swoosh.chart import Chart
-from swoosh.errors import ChartError, Corrupt, Malformed
-from swoosh.snapshot import Manifest
+from swoosh.errors import ChartError, CorruptDataError, Malformed
+from swoosh.snapshot import SnapshotManifest
 
 FINDINGS_MAX = 100
 
@@ -48,7 +48,7 @@ def verify_store(kv: KeyValue, chart: Chart) -> IntegrityReport:
         upto, first = subject.store.position().index, max(first_log_index(kv), 1)
         findings = [*verify_state(subject), *islice(verify_chains(subject), FINDINGS_MAX)]
         findings += islice(verify_signatures(read_log(kv, first, upto), subject), FINDINGS_MAX)
-    except (Corrupt, Malformed) as error:
+    except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (Finding("state", "store", str(error)),))
     unchecked = (f"signatures before index {first}, where the log begins",) if first > 1 else ()
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), unchecked, subject.store.checkpoint)
@@ -73,7 +73,7 @@ def verify_by_replay(
             findings = [*verify_state(subject), *find_replay_differences(subject, earlier, audited=audited)]
         except ChartError as error:
             return IntegrityReport(upto, (), (f"replay: {error}",))
-    except (Corrupt, Malformed) as error:
+    except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (Finding("state", "store", str(error)),))
     return IntegrityReport(upto, tuple(findings[:FINDINGS_MAX]), replay_start=after)
 
@@ -83,11 +83,11 @@ def verify_projects(kv: KeyValue, chart: Chart) -> IntegrityReport:
     try:
         subject = open_for_check(kv, chart)
         return IntegrityReport(subject.store.position().index, tuple(verify_state(subject)[:FINDINGS_MAX]))
-    except (Corrupt, Malformed) as error:
+    except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (Finding("state", "store", str(error)),))
 
 
-def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: Manifest) -> IntegrityReport:
+def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: SnapshotManifest) -> IntegrityReport:
     """Check that a checkpoint is the state that its manifest describes.
 
     Every project is loaded and hashed, the log must reach that state, and every other row must pass its checksum.
@@ -102,7 +102,7 @@ def verify_checkpoint(kv: KeyValue, chart: Chart, manifest: Manifest) -> Integri
         index = manifest.last_applied_index
         for _ in read_log(kv, max(1, index - 1), index):
             pass
-    except (Corrupt, Malformed) as error:
+    except (CorruptDataError, Malformed) as error:
         return IntegrityReport(0, (Finding("state", "checkpoint", str(error)),))
     return IntegrityReport(index, ())
 
@@ -113,6 +113,6 @@ def _find_replay_obstacle(subject: StoreUnderCheck, earlier: Store | None, after
     if first > after + 1:
         cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == subject.store.erased_at)
         return f"the log begins at index {first}, the base is at {after}{cause}"
-    if earlier is None and subject.chart.find(subject.genesis.chart_hash) is None:
+    if earlier is None and subject.chart.find_by_hash(subject.genesis.chart_hash) is None:
         return f"the genesis names chart {subject.genesis.chart_hash}, which this build lacks"
     return None

@@ -1,1 +1,3 @@
-"""Connections in and out: the peer port, outbound HTTP, and the rules for what may leave the cluster."""
+"""Handles incoming and outgoing connections: the peer port, outbound HTTP, and the rules for traffic that leaves
+the cluster.
+"""

@@ -17,19 +17,22 @@ from typing import Any
 
 from cluster.runtime.clock import Clock
 from swoosh import log_time
-from swoosh.facts import Known, License
+from swoosh.facts import LicenseFact, StoredFact
 from swoosh.guards import said
 from swoosh.hlc import duration_text
 from swoosh.machine import Applied, Machine
-from swoosh.regions.license import is_active, lapsed, open_until
+from swoosh.regions.license import compute_outbound_deadline_ms, explain_lapsed_license, is_license_active
 from swoosh.state import ProjectRegions
 
-_CLOSED_PHASES = ("NONE", "EXPIRED")
-_GRANTED = "BOOT_LICENSE_GRANTED"
+_UNLICENSED_PHASES = ("NONE", "EXPIRED")
+_LICENSE_GRANTED_TRANSITION = "BOOT_LICENSE_GRANTED"
 
 
 class LicenseGate:
-    """The license gate of one node. ``earlier``: the clusters from which its own was restored, the latest first."""
+    """Blocks one node's outbound traffic without a valid license.
+
+    ``earlier`` lists the clusters from which this one was restored, the latest first.
+    """
 
     def __init__(self, machine: Machine, clock: Clock, earlier: Sequence[str] = ()) -> None:
         self._machine, self._clock, self._earlier = machine, clock, earlier
@@ -38,46 +41,69 @@ class LicenseGate:
 
     def on_applied(self, applied: Applied) -> None:
         """Remember the first license, so that the projects need not be searched again."""
-        if not self._was_licensed and any(record.transition_name == _GRANTED for record, _ in applied.records):
+        if not self._was_licensed and any(
+            record.transition_name == _LICENSE_GRANTED_TRANSITION for record, _ in applied.records
+        ):
             self._was_licensed = True
 
-    def closed(self, project: str | None = None) -> str | None:
-        """Why nothing may leave for `project`, or for the node itself if no project is given; None if it may."""
-        if not self._some_project_licensed():
+    def get_block_reason(self, project: str | None = None) -> str | None:
+        """Return why outbound traffic is blocked for `project`, or for the node itself if no project is given.
+
+        Return None if it is allowed.
+        """
+        if not self._was_any_project_licensed():
             return "no project of this cluster has been licensed yet"
-        if (reason := lapsed(self._fact, self._now_ms, self._grace_ms)) is not None:
+        if (reason := explain_lapsed_license(self._license_fact, self._now_ms, self._grace_ms)) is not None:
             return reason
-        return None if project is None else self._closed_for(project)
+        return None if project is None else self._get_project_block_reason(project)
 
     def is_active(self) -> bool:
-        """Whether the cluster has a license of its own. No project can begin with that of an earlier cluster."""
+        """Return whether the cluster has an active license of its own.
+
+        No project can begin with the license of an earlier cluster.
+        """
         registry = self._machine.registry
-        return is_active(registry.fact("license", registry.cluster_id), self._now_ms)
+        return is_license_active(registry.fact("license", registry.cluster_id), self._now_ms)
 
-    def trouble(self) -> str | None:
-        """What is wrong with the license; None while it is active, and before the first one."""
-        fact, now_ms = self._fact, self._now_ms
-        if fact is None or is_active(fact, now_ms):
+    def describe_license_problem(self) -> str | None:
+        """Describe the problem with the license. Return None while it is active, and before the first license."""
+        fact, now_ms = self._license_fact, self._now_ms
+        if fact is None or is_license_active(fact, now_ms):
             return None
-        left = duration_text(int(self.seconds_left() * 1000))
-        return lapsed(fact, now_ms, self._grace_ms) or f"there is no active license; work goes on for {left}"
+        left = duration_text(int(self.get_grace_seconds_left() * 1000))
+        return (
+            explain_lapsed_license(fact, now_ms, self._grace_ms)
+            or f"there is no active license; work goes on for {left}"
+        )
 
-    def seconds_left(self) -> float:
-        """Seconds until the grace period ends, if the license authority sends nothing new; never negative."""
-        return max(0.0, (open_until(self._fact, self._grace_ms) - self._now_ms) / 1000)
+    def get_grace_seconds_left(self) -> float:
+        """Return the seconds until the grace period ends if the license authority sends nothing new.
 
-    def document(self) -> dict[str, Any] | None:
-        """The license and its ends, in seconds since 1970; None before the first one."""
-        if (fact := self._fact) is None:
+        The result is never negative.
+        """
+        return max(0.0, (compute_outbound_deadline_ms(self._license_fact, self._grace_ms) - self._now_ms) / 1000)
+
+    def describe_license(self) -> dict[str, Any] | None:
+        """Describe the license, with the ends of its validity and grace period in seconds since 1970.
+
+        Return None before the first license.
+        """
+        if (fact := self._license_fact) is None:
             return None
-        license = said(fact, License)
-        ends = {"valid_until": license.valid_until // 1000, "grace_until": open_until(fact, self._grace_ms) // 1000}
+        license = said(fact, LicenseFact)
+        ends = {
+            "valid_until": license.valid_until // 1000,
+            "grace_until": compute_outbound_deadline_ms(fact, self._grace_ms) // 1000,
+        }
         return {"id": license.license_id, "status": license.status, **ends}
 
     @property
-    def _fact(self) -> Known | None:
-        """The newest license. A restored cluster uses that of the earlier cluster until it has its own, even though the
-        earlier nodes' keys are revoked."""
+    def _license_fact(self) -> StoredFact | None:
+        """Return the newest license.
+
+        A restored cluster uses that of the earlier cluster until it has its own, even though the earlier nodes' keys
+        are revoked.
+        """
         registry = self._machine.registry
         earlier = (registry.facts.get("license", each) for each in self._earlier)
         return registry.fact("license", registry.cluster_id) or next(filter(None, earlier), None)
@@ -89,18 +115,18 @@ class LicenseGate:
 
     @property
     def _now_ms(self) -> int:
-        return log_time.now_us(self._machine, self._clock.wall_us()) // 1000
+        return log_time.compute_entry_time_us(self._machine, self._clock.wall_us()) // 1000
 
-    def _closed_for(self, project_id: str) -> str | None:
+    def _get_project_block_reason(self, project_id: str) -> str | None:
         project = self._machine.project(project_id)
         if project is None or not isinstance(project.regions, ProjectRegions):
             return f"{project_id} is not a project of this cluster"
         phase = project.regions.license.phase
-        if project.regions.lifecycle.phase == "TERMINATED" or phase not in _CLOSED_PHASES:
+        if project.regions.lifecycle.phase == "TERMINATED" or phase not in _UNLICENSED_PHASES:
             return None
         return f"the license of {project_id} is in phase {phase}"
 
-    def _some_project_licensed(self) -> bool:
+    def _was_any_project_licensed(self) -> bool:
         if self._was_licensed is None:
             projects = map(self._machine.project, self._machine.project_ids())
             self._was_licensed = any(

@@ -7,14 +7,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.runtime.children import PACKAGES, swoosh_command
-from swoosh.errors import UNREADABLE
+from cluster.runtime.children import PACKAGE_ROOT, build_swoosh_command
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
-SUMMARY = "cluster.json"
+NODE_LIST_FILE_NAME = "cluster.json"
 
 
 class ListedNode(NamedTuple):
-    """A node with its base URL, its address for the other nodes, and its configuration file."""
+    """Describes a node by its base URL, its address for the other nodes, and its configuration file."""
 
     id: str
     http: str
@@ -23,7 +23,7 @@ class ListedNode(NamedTuple):
 
 
 class NodeList(NamedTuple):
-    """The nodes of one cluster."""
+    """Lists the nodes of one cluster."""
 
     cluster_id: str
     nodes: tuple[ListedNode, ...]
@@ -33,34 +33,34 @@ class NodeList(NamedTuple):
         """Read the file. Paths in it are relative to its folder.
 
         Raises:
-            OSError: it cannot be read.
-            ValueError: it is damaged.
+            OSError: The file cannot be read.
+            ValueError: The file is damaged.
         """
         try:
-            found = msgspec.json.decode(summary.read_bytes(), type=_Summary)
-        except UNREADABLE as error:
+            found = msgspec.json.decode(summary.read_bytes(), type=_NodeListFile)
+        except DECODE_OR_DEPTH_ERRORS as error:
             raise ValueError(f"{summary} is damaged: {error}") from None
         nodes = (ListedNode(row.id, row.http, row.peer, summary.parent / row.config) for row in found.nodes)
         return cls(found.cluster_id, tuple(nodes))
 
     @property
     def endpoints(self) -> tuple[str, ...]:
-        """The base URL of each node."""
+        """Return the base URL of each node."""
         return tuple(node.http for node in self.nodes)
 
 
-def serve_command(config: Path, packages: Path = PACKAGES) -> tuple[str, ...]:
-    """Return the command that runs the node with this configuration file, and the version in ``packages``."""
-    return swoosh_command("serve", "--config", config, packages=packages)
+def build_serve_command(config: Path, packages: Path = PACKAGE_ROOT) -> tuple[str, ...]:
+    """Return the command that runs a node with this configuration file, using the version of SWOOSH in ``packages``."""
+    return build_swoosh_command("serve", "--config", config, packages=packages)
 
 
-class _Row(msgspec.Struct):
+class _NodeListRow(msgspec.Struct):
     id: str
     http: str
     peer: str
     config: str
 
 
-class _Summary(msgspec.Struct):
+class _NodeListFile(msgspec.Struct):
     cluster_id: str
-    nodes: list[_Row]
+    nodes: list[_NodeListRow]

@@ -35,47 +35,57 @@ from weakref import WeakSet
 
 import aiohttp
 
-from cluster.network.circuit_breaker import Breaker
+from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.runtime.clock import Clock
-from cluster.security.tls import HTTP_PROTOCOL, Credentials, PeerName, client_context
+from cluster.security.tls import HTTP_ALPN_PROTOCOL, Credentials, PeerName, create_client_context
 from swoosh.client import transport
-from swoosh.client.retry import asked_for
-from swoosh.client.transport import cause, resolver, told_apart, untrusted
+from swoosh.client.retry import parse_retry_after
+from swoosh.client.transport import (
+    build_dns_resolver,
+    describe_certificate_error,
+    describe_request_error,
+    translate_aiohttp_errors,
+)
 
 CONNECTIONS_PER_PEER = 128
-"""Connections to one peer. Forwarded requests cannot use them all, so other messages always get one."""
+"""Limits the connections to one peer. Forwarded requests cannot use them all, so other messages always get one."""
 CONNECTIONS_PER_SYSTEM = 32
-"""Connections to one outside address. Enough for the effect receiver, BUBBLE and SLURP together, because the time-out
-of a request includes its wait for a connection."""
-IDLE_SECONDS = 30.0
-"""Shorter than the peers' own limit for idle connections, so that no connection is reused while the peer closes it."""
-REPLY_BYTES_MAX = 32 << 20
+"""Limits the connections to one outside address.
+
+The limit is enough for the effect receiver, BUBBLE and SLURP together, because the timeout of a request includes its
+wait for a connection.
+"""
+PEER_KEEPALIVE_SECONDS = 30.0
+"""This is shorter than the peers' own limit for idle connections, so that no connection is reused while the peer
+closes it.
+"""
+PEER_REPLY_BYTES_MAX = 32 << 20
 OUTSIDE_REPLY_BYTES_MAX = 4 << 20
 """Limits the memory that a reply may take, since outside systems are not trusted as peers are."""
-CLOSING_SECONDS = 0.25
+GRACE_END_MARGIN_SECONDS = 0.25
 """This many seconds before the grace period ends, no new request begins and those in flight are dropped."""
 
 
-class Unreachable(Exception):
-    """No reply came, for the reason given. The request may or may not have arrived."""
+class UnreachableError(Exception):
+    """Signals that no reply came, and gives the reason. The request may or may not have arrived."""
 
 
-class PeerHttp:
-    """Pooled connections to the other members' peer ports."""
+class PeerHttpClient:
+    """Sends requests to the other members' peer ports over pooled connections."""
 
     def __init__(self, credentials: Credentials, cluster_id: str, addresses: Mapping[str, tuple[str, int]]) -> None:
-        """Needs a running loop. `addresses` are the peer ports by member id, and may change."""
+        """Create the client in a running event loop. `addresses` maps member ids to peer ports, and may change."""
         self._cluster_id = cluster_id
         self._addresses = addresses
         self._sockets: WeakSet[socket.socket] = WeakSet()
-        context = client_context(credentials, HTTP_PROTOCOL)
+        context = create_client_context(credentials, HTTP_ALPN_PROTOCOL)
         context.on_withdrawal.append(self._end_connections)
         connector = aiohttp.TCPConnector(
             ssl=context,
-            socket_factory=self._new_socket,
-            resolver=resolver(),
+            socket_factory=self._create_tracked_socket,
+            resolver=build_dns_resolver(),
             limit_per_host=CONNECTIONS_PER_PEER,
-            keepalive_timeout=IDLE_SECONDS,
+            keepalive_timeout=PEER_KEEPALIVE_SECONDS,
         )
         self._session = aiohttp.ClientSession(
             connector=connector,
@@ -84,89 +94,97 @@ class PeerHttp:
             auto_decompress=False,
         )
 
-    def _new_socket(self, address: aiohttp.AddrInfoType) -> socket.socket:
+    def _create_tracked_socket(self, address: aiohttp.AddrInfoType) -> socket.socket:
         made = socket.socket(*address[:3])
         self._sockets.add(made)
         return made
 
     def _end_connections(self) -> None:
-        """End all connections: pooled, in use, or in their handshake. To close the session would cancel requests."""
+        """End all connections, whether they are pooled, in use, or in their handshake.
+
+        Closing the session instead would cancel requests.
+        """
         for each in self._sockets:
             with suppress(OSError):
                 each.shutdown(socket.SHUT_RDWR)
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
-        """Status and body of a member's reply to a POST of msgpack, or to a GET if there is no `body`.
+        """POST a msgpack body to a member, or send a GET if there is no `body`. Return the reply's status and body.
 
         `body` is read only once there is a connection.
 
         Raises:
-            Unreachable: no complete reply came.
+            UnreachableError: No complete reply came.
         """
         if self._session.closed:
-            raise Unreachable("this node is shutting down")
+            raise UnreachableError("this node is shutting down")
         if peer not in self._addresses:
-            raise Unreachable(f"{peer} is not a member with a known address")
+            raise UnreachableError(f"{peer} is not a member with a known address")
         host, port = self._addresses[peer]
         try:
             async with self._session.request(
                 "GET" if body is None else "POST",
-                f"https://{_joined(host, port)}{path}",
+                f"https://{_format_host_and_port(host, port)}{path}",
                 data=body,
                 headers={"Content-Type": "application/msgpack"},
                 server_hostname=str(PeerName(peer, self._cluster_id)),
                 allow_redirects=False,
             ) as reply:
-                return reply.status, await _bounded(reply.content, REPLY_BYTES_MAX)
+                return reply.status, await _read_limited_reply(reply.content, PEER_REPLY_BYTES_MAX)
         except (aiohttp.ClientError, OSError) as error:
-            raise Unreachable(f"{peer} at {_joined(host, port)}: {_connection_error_text(error)}"[:300]) from None
+            raise UnreachableError(
+                f"{peer} at {_format_host_and_port(host, port)}: {_describe_connection_error(error)}"[:300]
+            ) from None
 
     async def close(self) -> None:
-        """End every connection; requests in flight raise Unreachable."""
+        """End every connection. Requests in flight raise UnreachableError."""
         await self._session.close()
 
 
-def _connection_error_text(error: Exception) -> str:
-    """Why a member cannot be reached, as the operating system or TLS reports it."""
+def _describe_connection_error(error: Exception) -> str:
+    """Say why a member cannot be reached, as the operating system or TLS reports it."""
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        return untrusted(error)
+        return describe_certificate_error(error)
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
         return os.strerror(error.os_error.errno).lower()
-    return f"{type(error).__name__} {cause(error)}"
+    return f"{type(error).__name__} {describe_request_error(error)}"
 
 
 # --- outside systems --------------------------------------------------------------------------------------------------
 
-_UNLICENSED = frozenset({"kaching"})
-"""Not subject to the license: without calls to the license authority, the gate could never open again."""
-_AGENTS = "agents"
-_PORTS = {"http": 80, "https": 443, "nats": 4222, "tls": 4222}
+_LICENSE_EXEMPT_SYSTEMS = frozenset({"kaching"})
+"""Calls to these systems need no license. Without calls to the license authority, the gate could never open again."""
+_AGENTS_SYSTEM_NAME = "agents"
+_DEFAULT_PORT_BY_SCHEME = {"http": 80, "https": 443, "nats": 4222, "tls": 4222}
 
 
-class NoSuchName(Unreachable):
-    """DNS answered that a name has no address."""
+class HostNotFoundError(UnreachableError):
+    """Signals that DNS has no address for a host name."""
 
 
-class Blocked(Exception):
-    """The request was not sent, for the reason given."""
+class OutboundBlocked(Exception):
+    """Signals that the request was not sent, and gives the reason."""
 
 
-class Busy(Blocked):
-    """The system asked for a pause of this many ``seconds`` and did nothing else."""
+class RemoteSystemBusy(OutboundBlocked):
+    """Signals that the system did nothing but ask for a pause of ``seconds``."""
 
     def __init__(self, reason: str, seconds: float) -> None:
         super().__init__(reason)
         self.seconds = seconds
 
 
-Reply = transport.Reply
-"""The answer to a call, whatever its status."""
+Reply = transport.HttpReply
+"""Holds the response to a call, whatever its status."""
 
 
-class Call(NamedTuple):
-    """One request. ``project``: the project it is sent for; None for the node itself. ``timeout``: seconds for the
-    whole call. ``complete``: whether the part of an event stream that has arrived is enough; else it is read to its
-    end."""
+class OutboundCall(NamedTuple):
+    """Describes one request to an outside system.
+
+    ``project`` is the project that it is sent for, or None for the node itself. ``timeout`` limits the whole call, in
+    seconds. ``complete`` says whether the received part of an event stream is enough. Without it, the stream is read to
+    its end.
+    """
 
     system: str
     method: str
@@ -178,30 +196,32 @@ class Call(NamedTuple):
     complete: Callable[[Reply], bool] | None = None
 
 
-class Outside(Protocol):
-    """How providers reach outside systems. The simulation has its own implementation."""
+class OutboundGateway(Protocol):
+    """Lets providers reach outside systems. The simulation has its own implementation."""
 
-    async def request(self, call: Call) -> Reply:
-        """Send a request and wait for the complete answer.
+    async def request(self, call: OutboundCall) -> Reply:
+        """Send a request and wait for the complete response.
 
         Raises:
-            Blocked: the rules forbid it, so it was not sent.
-            Busy: it was sent, and the system asked for a pause.
-            Unreachable: no complete reply came; the request may or may not have arrived.
+            OutboundBlocked: The rules forbid the request, so it was not sent.
+            RemoteSystemBusy: The request was sent, and the system asked for a pause.
+            UnreachableError: No complete reply came. The request may or may not have arrived.
         """
         ...
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """Return if something may be sent to this address.
+        """Check that something may be sent to this address.
 
         Raises:
-            Blocked: it may not.
+            OutboundBlocked: The rules forbid it.
         """
         ...
 
 
 class OutboundRules:
-    """Decides what may leave, by the list of addresses, the license and the circuit breakers."""
+    """Decides which outbound calls are allowed, based on the list of addresses, the license and the circuit
+    breakers.
+    """
 
     def __init__(
         self,
@@ -211,78 +231,88 @@ class OutboundRules:
         closed: Callable[[str | None], str | None] = lambda project: "the state is not known yet",
         seconds_left: Callable[[], float] = lambda: math.inf,
     ) -> None:
-        """
+        """Create the rules.
+
         Args:
-            allowed: a list of ``host:port``.
-            agents: patterns of ``host:port`` with ``*`` and ``?``, which apply to agents only.
-            closed: why nothing may leave for a project, or for the node (`LicenseGate.closed`).
-            seconds_left: seconds until the grace period ends, as far as is known (`LicenseGate.seconds_left`).
+            allowed: Lists the allowed addresses as ``host:port``.
+            agents: Lists patterns of ``host:port`` with ``*`` and ``?``, which apply to agents only.
+            closed: Returns why traffic is blocked for a project, or for the node (`LicenseGate.get_block_reason`).
+            seconds_left: Returns the seconds until the grace period ends, as far as is known
+                (`LicenseGate.get_grace_seconds_left`).
         """
         self._clock = clock
-        self.allow(allowed)
+        self.set_allowed_addresses(allowed)
         # Square brackets belong to IPv6 addresses here, not to patterns.
         self._agents = tuple(pattern.lower().replace("[", "[[]") for pattern in agents)
         self._discovered: frozenset[str] = frozenset()
-        self._breakers: dict[tuple[str, str], Breaker] = {}
+        self._breakers: dict[tuple[str, str], CircuitBreaker] = {}
         self.closed, self.seconds_left = closed, seconds_left
         self.counts: Counter[tuple[str, str]] = Counter()
         """Calls by (system, result)."""
 
-    def allow(self, addresses: Collection[str]) -> None:
-        """Permit exactly these addresses from now on. Of a URL, its host and port count."""
+    def set_allowed_addresses(self, addresses: Collection[str]) -> None:
+        """Allow exactly these addresses from now on. For a URL, only its host and port count."""
         self._allowed = frozenset(address.lower().rpartition("/")[2] for address in addresses)
 
     def allow_agents(self, urls: Iterable[str]) -> None:
         """Permit exactly these agents from now on, beside those that match a pattern."""
-        before, self._discovered = self._discovered, frozenset(map(address_of, urls))
+        before, self._discovered = self._discovered, frozenset(map(extract_host_and_port, urls))
         for address in before - self._discovered:  # the next agent at this address has not failed
-            self._breakers.pop((_AGENTS, address), None)
+            self._breakers.pop((_AGENTS_SYSTEM_NAME, address), None)
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """As `Outside.permit`. Counts the calls it blocks."""
-        reason = self._refusal(system, url, project)
+        """Raise OutboundBlocked unless something may be sent to this address. Count each blocked call."""
+        reason = self._find_block_reason(system, url, project)
         if reason is not None:
             self.counts[system, "blocked"] += 1
-            raise Blocked(f"{system}: {reason}")
+            raise OutboundBlocked(f"{system}: {reason}")
 
-    def let_through(self, system: str, url: str) -> None:
-        """As `permit`, for a caller's request that is passed on: it is sent even while the system keeps failing."""
-        reason = self._unlisted(system, address_of(url)) or self._closed(None)
+    def check_proxied_request(self, system: str, url: str) -> None:
+        """Check a proxied request as `permit` does, but allow it even while the system keeps failing."""
+        reason = self._explain_unlisted_address(system, extract_host_and_port(url)) or self._get_license_block_reason(
+            None
+        )
         if reason is not None:
             self.counts[system, "blocked"] += 1
-            raise Blocked(f"{system}: {reason}")
+            raise OutboundBlocked(f"{system}: {reason}")
 
-    def patience(self, call: Call) -> float:
-        """Seconds a permitted call may take: its own time-out, but no longer than the license allows."""
-        if call.system in _UNLICENSED:
+    def compute_timeout_seconds(self, call: OutboundCall) -> float:
+        """Return the seconds that a permitted call may take.
+
+        That is its own timeout, but no longer than the license allows.
+        """
+        if call.system in _LICENSE_EXEMPT_SYSTEMS:
             return call.timeout
-        return min(call.timeout, max(0.001, self.seconds_left() - CLOSING_SECONDS))
+        return min(call.timeout, max(0.001, self.seconds_left() - GRACE_END_MARGIN_SECONDS))
 
-    def breaker(self, system: str, url: str) -> Breaker:
-        """The breaker of one system at one address."""
-        key = (system, address_of(url))
+    def get_breaker(self, system: str, url: str) -> CircuitBreaker:
+        """Return the circuit breaker of one system at one address."""
+        key = (system, extract_host_and_port(url))
         if key not in self._breakers:
-            self._breakers[key] = Breaker(self._clock)
+            self._breakers[key] = CircuitBreaker(self._clock)
         return self._breakers[key]
 
-    def forget(self, system: str) -> None:
+    def reset_breakers(self, system: str) -> None:
         """Reset a system's breakers and pauses, so that the next call is sent at once."""
         self._breakers = {key: breaker for key, breaker in self._breakers.items() if key[0] != system}
 
-    def resting(self) -> dict[str, str]:
-        """The open breakers, with the reason for each: {"<system> at <host:port>": reason}."""
-        found = ((f"{system} at {address}", held.refusal()) for (system, address), held in self._breakers.items())
+    def list_open_breakers(self) -> dict[str, str]:
+        """Return the reason for each open breaker, keyed by "<system> at <host:port>"."""
+        found = (
+            (f"{system} at {address}", breaker.get_open_reason())
+            for (system, address), breaker in self._breakers.items()
+        )
         return {name: reason for name, reason in found if reason is not None}
 
-    def _refusal(self, system: str, url: str, project: str | None) -> str | None:
-        if (unlisted := self._unlisted(system, address_of(url))) is not None:
+    def _find_block_reason(self, system: str, url: str, project: str | None) -> str | None:
+        if (unlisted := self._explain_unlisted_address(system, extract_host_and_port(url))) is not None:
             return unlisted
-        closed = None if system in _UNLICENSED else self._closed(project)
-        breaker = self.breaker(system, url)
-        return closed or breaker.refusal() or breaker.pause()
+        closed = None if system in _LICENSE_EXEMPT_SYSTEMS else self._get_license_block_reason(project)
+        breaker = self.get_breaker(system, url)
+        return closed or breaker.get_open_reason() or breaker.get_pause_reason()
 
-    def _unlisted(self, system: str, address: str) -> str | None:
-        if system == _AGENTS:
+    def _explain_unlisted_address(self, system: str, address: str) -> str | None:
+        if system == _AGENTS_SYSTEM_NAME:
             if address in self._discovered or any(fnmatchcase(address, pattern) for pattern in self._agents):
                 return None
             return f"{address} matches no address pattern for agents; see whoosh.agents"
@@ -290,97 +320,118 @@ class OutboundRules:
             return None
         return f"{address} is not an address this node is configured to reach; see outbound.allow"
 
-    def _closed(self, project: str | None) -> str | None:
-        ending = self.seconds_left() <= CLOSING_SECONDS
+    def _get_license_block_reason(self, project: str | None) -> str | None:
+        ending = self.seconds_left() <= GRACE_END_MARGIN_SECONDS
         return self.closed(project) or ("the grace of the license ends now" if ending else None)
 
 
-Send = Callable[[Call, float], Awaitable[Reply]]
-"""Sends a permitted call and waits the given number of seconds for the complete answer. Raises OSError,
-aiohttp.ClientError or ValueError if there was none."""
-LookUp = Callable[[str], Awaitable[list[str]]]
-"""Returns the IP addresses of a host. Raises as `socket.getaddrinfo` does."""
+CallSender = Callable[[OutboundCall, float], Awaitable[Reply]]
+"""Sends a permitted call and waits the given number of seconds for the complete response.
+
+It raises OSError, aiohttp.ClientError or ValueError if there is none.
+"""
+HostResolver = Callable[[str], Awaitable[list[str]]]
+"""Returns the IP addresses of a host. It raises the same errors as `socket.getaddrinfo`."""
 
 
-async def system_look_up(host: str) -> list[str]:
-    """As `LookUp`, with this machine's resolver."""
-    return [each["host"] for each in await resolver().resolve(host, family=socket.AF_UNSPEC)]
+async def resolve_host_with_system_dns(host: str) -> list[str]:
+    """Return the IP addresses of a host, using this machine's resolver."""
+    return [each["host"] for each in await build_dns_resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
-class Outbound:
+class OutboundClient:
     """Sends requests to outside systems, if `OutboundRules` permit them."""
 
-    def __init__(self, rules: OutboundRules, send: Send, look_up: LookUp = system_look_up) -> None:
+    def __init__(
+        self, rules: OutboundRules, send: CallSender, look_up: HostResolver = resolve_host_with_system_dns
+    ) -> None:
         self._rules, self._send, self._look_up = rules, send, look_up
 
     def allow_agents(self, urls: Iterable[str]) -> None:
-        """As `OutboundRules.allow_agents`."""
+        """Allow exactly these agents from now on, in addition to those that match a pattern."""
         self._rules.allow_agents(urls)
 
     async def resolve(self, address: str) -> list[str]:
-        """Every ``ip:port`` of a ``host:port``. IPv6 counts only if there is no IPv4, or servers would count twice.
+        """Resolve a ``host:port`` to every ``ip:port``.
+
+        Use IPv6 only if there is no IPv4, or servers would count twice.
 
         Raises:
-            Blocked: the license allows no outbound traffic.
-            NoSuchName: the host has no address.
-            Unreachable: the lookup failed.
+            OutboundBlocked: The license allows no outbound traffic.
+            HostNotFoundError: The host has no address.
+            UnreachableError: The lookup failed.
         """
         host, _, port = address.rpartition(":")
         with suppress(ValueError):
-            return [_joined(str(ip_address(host.strip("[]"))), int(port))]
+            return [_format_host_and_port(str(ip_address(host.strip("[]"))), int(port))]
         if (reason := self._rules.closed(None)) is not None:
-            raise Blocked(reason)
+            raise OutboundBlocked(reason)
         try:
             found = await self._look_up(host)
         except UnicodeError as error:  # a label is empty or too long
-            raise NoSuchName(str(error)) from None
+            raise HostNotFoundError(str(error)) from None
         except OSError as error:
             is_final = error.errno in (socket.EAI_NONAME, socket.EAI_NODATA)
-            raise (NoSuchName if is_final else Unreachable)(error.strerror or str(error)) from None
-        return [_joined(each, int(port)) for each in [each for each in found if ":" not in each] or found]
+            raise (HostNotFoundError if is_final else UnreachableError)(error.strerror or str(error)) from None
+        return [_format_host_and_port(each, int(port)) for each in [each for each in found if ":" not in each] or found]
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
-        """As `Outside.permit`."""
+        """Raise OutboundBlocked unless something may be sent to this address."""
         self._rules.permit(system, url, project)
 
-    async def request(self, call: Call) -> Reply:
-        """As `Outside.request`. Any other reply counts as a success for the breaker, whatever its status."""
+    async def request(self, call: OutboundCall) -> Reply:
+        """Send a request as `OutboundGateway.request` describes.
+
+        Any reply that does not ask for a pause counts as a success for the breaker, whatever its status.
+        """
         self.permit(call.system, call.url, call.project)
-        breaker = self._rules.breaker(call.system, call.url)
-        breaker.begin()
-        patience = self._rules.patience(call)
+        breaker = self._rules.get_breaker(call.system, call.url)
+        breaker.record_call_start()
+        timeout_seconds = self._rules.compute_timeout_seconds(call)
         try:
-            reply = await self._send(call, patience)
+            reply = await self._send(call, timeout_seconds)
         except (aiohttp.ClientError, OSError, ValueError) as error:
-            breaker.failed()
+            breaker.record_failure()
             self._rules.counts[call.system, "unreachable"] += 1
-            why = cause(error) or (f"no answer within {patience:.3g} s" if isinstance(error, TimeoutError) else "")
-            seen = f"{call.system} at {address_of(call.url)}: {type(error).__name__} {why}"
-            raise Unreachable(seen[:300]) from None
+            why = describe_request_error(error) or (
+                f"no answer within {timeout_seconds:.3g} s" if isinstance(error, TimeoutError) else ""
+            )
+            message = f"{call.system} at {extract_host_and_port(call.url)}: {type(error).__name__} {why}"
+            raise UnreachableError(message[:300]) from None
         self._rules.counts[call.system, "answered"] += 1
-        if is_busy(reply):
-            wait = breaker.asked_to_wait(asked_for(reply))
-            raise Busy(f"{call.system} at {address_of(call.url)}: {breaker.pause()}", wait)
-        breaker.succeeded()
+        if is_busy_reply(reply):
+            wait = breaker.record_pause_request(parse_retry_after(reply))
+            raise RemoteSystemBusy(
+                f"{call.system} at {extract_host_and_port(call.url)}: {breaker.get_pause_reason()}", wait
+            )
+        breaker.record_success()
         return reply
 
 
-def is_busy(reply: Reply) -> bool:
-    """Whether a system asks for fewer requests. A 503 says so only if it says when to come back (RFC 9110 §15.6.4)."""
+def is_busy_reply(reply: Reply) -> bool:
+    """Return whether a system asks for fewer requests. A 503 does so only if it has `Retry-After` (RFC 9110
+    §15.6.4).
+    """
     return reply.status == 429 or (reply.status == 503 and "retry-after" in reply.headers)
 
 
-class Http:
-    """The HTTP client. Each connection serves one request: an idle one could still send after the license has ended."""
+class OutboundHttpTransport:
+    """Sends HTTP requests to outside systems.
+
+    Each connection serves one request, because an idle one could still send after the license has ended.
+    """
 
     def __init__(self, *, proxy: str = "", context: ssl.SSLContext | None = None) -> None:
-        """Needs a running loop. ``context`` holds the trusted authorities; the default is those of the machine."""
-        self._proxy = proxy or None
-        self._session = _session(context, CONNECTIONS_PER_SYSTEM)
-        self._passing_on = _session(context, 0)  # the listener limits how many callers there are
+        """Create the client in a running event loop.
 
-    async def send(self, call: Call, patience: float) -> Reply:
-        """As `Send`."""
+        ``context`` holds the trusted authorities, which are those of the machine by default.
+        """
+        self._proxy = proxy or None
+        self._session = _create_client_session(context, CONNECTIONS_PER_SYSTEM)
+        self._passing_on = _create_client_session(context, 0)  # the listener limits how many callers there are
+
+    async def send(self, call: OutboundCall, patience: float) -> Reply:
+        """Send a permitted call, and wait up to ``patience`` seconds for the complete response."""
         async with self._session.request(
             call.method,
             call.url,
@@ -397,17 +448,19 @@ class Http:
             def is_enough(body: bytearray) -> bool:
                 return complete is not None and complete(Reply(reply.status, headers, bytes(body)))
 
-            return Reply(reply.status, headers, await _bounded(reply.content, OUTSIDE_REPLY_BYTES_MAX, is_enough))
+            return Reply(
+                reply.status, headers, await _read_limited_reply(reply.content, OUTSIDE_REPLY_BYTES_MAX, is_enough)
+            )
 
-    async def open(
+    async def open_proxied_response(
         self, method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes, patience: float
     ) -> aiohttp.ClientResponse:
-        """An answer to pass on to a caller, whose body is not read yet. The caller closes it.
+        """Send a proxied request, and return the response without reading its body. The caller must close it.
 
         Raises:
-            NotSent, Lost: there is none.
+            RequestNotSent, Lost: There is no response.
         """
-        with told_apart(url):
+        with translate_aiohttp_errors(url):
             return await self._passing_on.request(
                 *(method, url),
                 data=body or None,
@@ -418,9 +471,9 @@ class Http:
                 allow_redirects=False,
             )
 
-    async def watch(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
-        """A WebSocket of an outside system. Raises NotSent or Lost."""
-        with told_apart(url):
+    async def open_websocket(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
+        """Open a WebSocket to an outside system. Raise NotSent or Lost if that fails."""
+        with translate_aiohttp_errors(url):
             return await self._passing_on.ws_connect(url, headers=list(headers), proxy=self._proxy)
 
     async def close(self) -> None:
@@ -429,16 +482,16 @@ class Http:
         await self._passing_on.close()
 
 
-def _session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSession:
-    """A session with a limit of connections for each address, or none if it is 0. There is no limit in total."""
+def _create_client_session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSession:
+    """Create a session with a limit of connections for each address, or none if it is 0. There is no total limit."""
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             ssl=context or True,
-            resolver=resolver(),
+            resolver=build_dns_resolver(),
             limit=0,
             limit_per_host=per_host,
             force_close=True,
-            socket_factory=_abrupt_socket,
+            socket_factory=_create_reset_on_close_socket,
         ),
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={"Accept-Encoding": "identity"},  # a small compressed reply could fill the memory
@@ -447,29 +500,33 @@ def _session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSes
     )
 
 
-def address_of(url: str) -> str:
-    """``host:port`` of a URL in lower case, with an IPv6 host in brackets. Invalid URLs give a text that no list
-    contains."""
+def extract_host_and_port(url: str) -> str:
+    """Return the ``host:port`` of a URL in lower case, with an IPv6 host in brackets.
+
+    For an invalid URL, return a text that no list of addresses contains.
+    """
     try:
         parts = urlsplit(url)
-        host, port = parts.hostname or "", parts.port or _PORTS.get(parts.scheme, 0)
+        host, port = parts.hostname or "", parts.port or _DEFAULT_PORT_BY_SCHEME.get(parts.scheme, 0)
     except ValueError:
         return "no address"
-    return _joined(host, port)
+    return _format_host_and_port(host, port)
 
 
-def _joined(host: str, port: int) -> str:
+def _format_host_and_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def _abrupt_socket(info: aiohttp.AddrInfoType) -> socket.socket:
-    """A socket that resets its connection when closed, so that the kernel does not go on sending a dropped request."""
-    made = socket.socket(info[0], info[1], info[2])
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    return made
+def _create_reset_on_close_socket(info: aiohttp.AddrInfoType) -> socket.socket:
+    """Create a socket that resets its connection when closed, so that the kernel does not go on sending a dropped
+    request.
+    """
+    new_socket = socket.socket(info[0], info[1], info[2])
+    new_socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    return new_socket
 
 
-async def _bounded(
+async def _read_limited_reply(
     content: aiohttp.StreamReader, most: int, is_enough: Callable[[bytearray], bool] = lambda body: False
 ) -> bytes:
     reply = bytearray()

@@ -1,8 +1,8 @@
-"""Requests between members other than those of Raft. They are msgpack over HTTP on the peer port.
+"""Defines the requests between members, other than those of Raft. They are msgpack over HTTP on the peer port.
 
-A `PeerCall` defines the path and the types of question and answer. It is declared in the module that sends it; the
-handlers are in cluster/http/peer_app.py. Members of different versions talk to each other, so a path keeps its meaning,
-and a question or an answer only gets new fields that have a default.
+A `PeerCall` defines the path and the types of the request and the response. It is declared in the module that sends it,
+and the handlers are in cluster/http/peer_app.py. Members of different versions talk to each other, so a path keeps its
+meaning, and a request or a response only gets new fields that have a default.
 """
 
 from __future__ import annotations
@@ -14,60 +14,70 @@ from typing import Generic, Protocol, TypeVar
 
 from msgspec.msgpack import Decoder, encode
 
-from cluster.network.outbound import Unreachable
-from swoosh.errors import UNREADABLE
+from cluster.network.outbound import UnreachableError
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
-Q = TypeVar("Q")
-A = TypeVar("A")
-
-
-class Misunderstood(Unreachable):
-    """The member is there, but refuses the question or gives an answer that cannot be read: its version differs."""
+RequestT = TypeVar("RequestT")
+ResponseT = TypeVar("ResponseT")
 
 
-class Peers(Protocol):
-    """Connections to the other members; `cluster.network.outbound.PeerHttp`."""
+class IncompatiblePeerError(UnreachableError):
+    """Signals that a reachable member refused the request or sent an unreadable response, because its version
+    differs.
+    """
+
+
+class PeerConnections(Protocol):
+    """Sends requests to the other members. `cluster.network.outbound.PeerHttpClient` implements it."""
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None, /) -> tuple[int, bytes]: ...
 
 
 @dataclass(frozen=True)
-class PeerCall(Generic[Q, A]):
-    """One kind of request between members.
+class PeerCall(Generic[RequestT, ResponseT]):
+    """Defines one kind of request between members.
 
     Attributes:
-        question: reads a question of at most ``question_bytes``. None for a GET: its question is the query of the path.
+        question: Decodes a request body of at most ``question_bytes``. It is None for a GET, whose request is the query
+            of the path.
     """
 
     path: str
-    question: Decoder[Q] | None
-    answer: Decoder[A]
+    question: Decoder[RequestT] | None
+    answer: Decoder[ResponseT]
     question_bytes: int = 1 << 10
 
-    async def ask(self, peers: Peers, peer: str, question: Q) -> A:
-        """The answer of a member.
+    async def send_to_peer(self, peers: PeerConnections, peer: str, question: RequestT) -> ResponseT:
+        """Send the request to a member, and return its response.
 
         Raises:
-            Unreachable: there is none. The question may or may not have arrived.
-            Misunderstood: the member refuses the question, or its answer cannot be read.
+            UnreachableError: There is no response. The request may or may not have arrived.
+            IncompatiblePeerError: The member refuses the request, or its response cannot be read.
         """
         if self.question is None:
-            return await self._sent(peers, peer, f"{self.path}?{question}" if question else self.path, None)
-        return await self.ask_once_connected(peers, peer, lambda: question)
+            return await self._send_and_decode(peers, peer, f"{self.path}?{question}" if question else self.path, None)
+        return await self.send_once_connected(peers, peer, lambda: question)
 
-    async def ask_once_connected(self, peers: Peers, peer: str, question: Callable[[], Q]) -> A:
-        """As ``ask``. ``question`` is called right before it is sent; until then, nothing has left this node."""
+    async def send_once_connected(
+        self, peers: PeerConnections, peer: str, question: Callable[[], RequestT]
+    ) -> ResponseT:
+        """Do what ``send_to_peer`` does, but call ``question`` to build the request right before it is sent.
+
+        Until then, nothing has left this node.
+        """
 
         async def body() -> AsyncIterator[bytes]:
             yield encode(question())
 
-        return await self._sent(peers, peer, self.path, body())
+        return await self._send_and_decode(peers, peer, self.path, body())
 
-    async def _sent(self, peers: Peers, peer: str, path: str, body: AsyncIterable[bytes] | None) -> A:
+    async def _send_and_decode(
+        self, peers: PeerConnections, peer: str, path: str, body: AsyncIterable[bytes] | None
+    ) -> ResponseT:
         status, reply = await peers.send(peer, path, body)
         if status != HTTPStatus.OK:
-            raise Misunderstood(f"{peer} answered {self.path} with status {status}: {reply[:200]!r}")
+            raise IncompatiblePeerError(f"{peer} answered {self.path} with status {status}: {reply[:200]!r}")
         try:
             return self.answer.decode(reply)
-        except UNREADABLE as error:
-            raise Misunderstood(f"the answer of {peer} to {self.path} cannot be read: {error}") from None
+        except DECODE_OR_DEPTH_ERRORS as error:
+            raise IncompatiblePeerError(f"the answer of {peer} to {self.path} cannot be read: {error}") from None

@@ -1,11 +1,11 @@
-"""The port on which members reach each other.
+"""Listens on the port on which members reach each other.
 
 A connection starts with mutual TLS. The protocol agreed by ALPN (RFC 7301) then decides whether the consensus stream or
 the HTTP server gets it. Both are passed in as protocol factories, so this module knows neither.
 
 It must never read application data itself, and must only hand over connections from members of this cluster. It closes
 all others: plain TCP, an older TLS version, another certificate authority, a missing certificate, the name of another
-cluster, an unknown protocol. When an authority is withdrawn, it also closes those that it has handed over.
+cluster, or an unknown protocol. When an authority is withdrawn, it also closes the connections that it has handed over.
 """
 
 import asyncio
@@ -17,10 +17,10 @@ import structlog
 from aiohttp import web
 
 from cluster.network.opening import open_port
-from cluster.security.tls import PeerContext, PeerNameError, peer_name
+from cluster.security.tls import PeerNameError, PeerPortTlsContext, extract_peer_name
 
-HANDSHAKE_SECONDS = 3.0
-"""How long a client may hold a connection before it has proved its identity."""
+HANDSHAKE_TIMEOUT_SECONDS = 3.0
+"""A client may hold a connection for this long before it has proved its identity."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
@@ -34,13 +34,16 @@ class PeerPort:
     def __init__(
         self,
         *,
-        context: PeerContext,
+        context: PeerPortTlsContext,
         cluster_id: str,
         members: Collection[str],
         protocols: Mapping[str, ProtocolFactory],
     ) -> None:
-        """`protocols` maps an ALPN name to the factory that serves it, for example an aiohttp
-        `web.AppRunner.server`. `members` may change while the port is open."""
+        """Create the port.
+
+        `protocols` maps an ALPN name to the factory that serves it, for example an aiohttp `web.AppRunner.server`.
+        `members` may change while the port is open.
+        """
         self._context = context
         self._cluster_id = cluster_id
         self._members = members
@@ -52,12 +55,16 @@ class PeerPort:
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
         self._server = await open_port(
-            lambda: _ProtocolSelector(self), host, port, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_SECONDS
+            lambda: _ProtocolSelector(self),
+            host,
+            port,
+            ssl=self._context,
+            ssl_handshake_timeout=HANDSHAKE_TIMEOUT_SECONDS,
         )
 
     @property
     def port(self) -> int:
-        """The port listened on. Only between `start` and `stop`."""
+        """Return the listening port. It is available only between `start` and `stop`."""
         if self._server is None:
             raise RuntimeError("the peer port is not open: await start() first")
         return cast(int, self._server.sockets[0].getsockname()[1])
@@ -68,13 +75,13 @@ class PeerPort:
             self._server.close()
             self._server = None
 
-    def serve(self, transport: asyncio.Transport) -> asyncio.BaseProtocol | str:
-        """The protocol that takes this authenticated connection, or the reason to close it."""
+    def select_protocol(self, transport: asyncio.Transport) -> asyncio.BaseProtocol | str:
+        """Return the protocol for this authenticated connection, or the reason to close it."""
         connection: ssl.SSLObject = transport.get_extra_info("ssl_object")
-        if self._context.is_outdated(connection):
+        if self._context.is_connection_outdated(connection):
             return "a certificate authority was withdrawn during the handshake"
         try:
-            name = peer_name(connection.getpeercert())
+            name = extract_peer_name(connection.getpeercert())
         except PeerNameError as error:
             return str(error)
         if name.cluster_id != self._cluster_id or name.node not in self._members:
@@ -83,14 +90,14 @@ class PeerPort:
         factory = self._protocols.get(protocol or "")
         if factory is None:
             return f"{name} asks for protocol {protocol!r}; available: {sorted(self._protocols)}"
-        self._handed_over = [*self._open_connections(), transport]
+        self._handed_over = [*self._list_open_connections(), transport]
         return factory()
 
-    def _open_connections(self) -> list[asyncio.Transport]:
+    def _list_open_connections(self) -> list[asyncio.Transport]:
         return [each for each in self._handed_over if not each.is_closing()]
 
     def _close_connections(self) -> None:
-        for each in self._open_connections():
+        for each in self._list_open_connections():
             each.abort()
 
 
@@ -102,7 +109,7 @@ class _ProtocolSelector(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         stream = cast(asyncio.Transport, transport)
-        protocol = self._port.serve(stream)
+        protocol = self._port.select_protocol(stream)
         if isinstance(protocol, str):
             _log.warning("peer connection refused", reason=protocol, address=stream.get_extra_info("peername"))
             stream.abort()
@@ -111,13 +118,15 @@ class _ProtocolSelector(asyncio.Protocol):
         protocol.connection_made(stream)
 
 
-def peer_id(request: web.BaseRequest) -> str | None:
-    """The member that sent this request, by its certificate; None if it did not come through a peer port.
+def identify_peer(request: web.BaseRequest) -> str | None:
+    """Return the id of the member that sent this request, from its certificate.
+
+    Return None if the request did not come through a peer port.
 
     Clients of a public listener may have certificates too, issued by other authorities. So only the peer port's own
     context counts.
     """
     connection = request.transport.get_extra_info("ssl_object") if request.transport is not None else None
-    if connection is None or not isinstance(connection.context, PeerContext):
+    if connection is None or not isinstance(connection.context, PeerPortTlsContext):
         return None
-    return peer_name(connection.getpeercert()).node
+    return extract_peer_name(connection.getpeercert()).node

@@ -9,14 +9,15 @@ from urllib.parse import urlsplit
 
 from cluster.runtime import system
 
-_LOOPBACK = ("127.0.0.1", "::1", "localhost")
-_FIRST_UNPRIVILEGED = 1024
-"""Only root may bind a lower port, so ``is_taken`` cannot tell for those."""
+_LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
+_FIRST_UNPRIVILEGED_PORT = 1024
+"""Only root may bind a lower port, so ``is_port_in_use`` cannot tell for those."""
 
 
-def is_taken(address: tuple[str, int]) -> bool:
-    """Whether a program of this machine listens on a loopback address. It is bound for a moment, as a node would bind
-    it; nothing is connected.
+def is_port_in_use(address: tuple[str, int]) -> bool:
+    """Return whether a program on this machine listens on a loopback address.
+
+    Bind the address for a moment, as a node would, without connecting to it.
     """
     host, port = address
     host = "127.0.0.1" if host == "localhost" else host
@@ -26,17 +27,21 @@ def is_taken(address: tuple[str, int]) -> bool:
     except ValueError:  # the name of a host
         return False
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    return any(_is_in_use(family, each, port) for each in system.hosts_to_probe(host))
+    return any(_is_bind_address_in_use(family, each, port) for each in system.list_hosts_to_probe(host))
 
 
-def is_unserved(url: str) -> bool:
-    """Whether a URL names this machine, and nothing listens on its port. A client can then fail at once."""
+def is_closed_local_port(url: str) -> bool:
+    """Return whether a URL names this machine, and nothing listens on its port. A client can then fail at once."""
     place = urlsplit(url)
     port = place.port or 0
-    return place.hostname in _LOOPBACK and port >= _FIRST_UNPRIVILEGED and not is_taken((place.hostname, port))
+    return (
+        place.hostname in _LOOPBACK_HOSTS
+        and port >= _FIRST_UNPRIVILEGED_PORT
+        and not is_port_in_use((place.hostname, port))
+    )
 
 
-def _is_in_use(family: socket.AddressFamily, host: str, port: int) -> bool:
+def _is_bind_address_in_use(family: socket.AddressFamily, host: str, port: int) -> bool:
     try:
         with socket.socket(family) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

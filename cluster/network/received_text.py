@@ -6,30 +6,34 @@ import re
 import unicodedata
 from collections.abc import Iterator
 
-_MARKS_MAX = 30
-JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-_STRAY = re.compile(rf"(?<![^\x00-\x7f])[{JOINERS}]+(?![^\x00-\x7f])")
-"""Joiners that were copied by mistake. Persian words and emoji need theirs."""
+_COMBINING_MARKS_MAX = 30
+ZERO_WIDTH_JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
+_STRAY_JOINER_PATTERN = re.compile(rf"(?<![^\x00-\x7f])[{ZERO_WIDTH_JOINERS}]+(?![^\x00-\x7f])")
+"""Matches joiners that were copied by mistake. Persian words and emoji need theirs."""
 
 
-def clean(value: str) -> str:
+def sanitize_text(value: str) -> str:
     """Normalise a text to NFC, and remove control characters except line breaks, tabs and the joiners of letters."""
     if value.isascii() and value.isprintable():  # most names and addresses
         return value.strip()
     whole = value.strip().encode("utf-8", "replace").decode()  # lone surrogates become question marks
     if any(map(unicodedata.combining, set(whole))):
-        whole = "".join(_stream_safe(whole))
-    plain = _STRAY.sub("", unicodedata.normalize("NFC", whole))
-    dropped = {ord(each) for each in set(plain) - {"\n", "\t", *JOINERS} if unicodedata.category(each).startswith("C")}
+        whole = "".join(_limit_combining_marks(whole))
+    plain = _STRAY_JOINER_PATTERN.sub("", unicodedata.normalize("NFC", whole))
+    dropped = {
+        ord(each)
+        for each in set(plain) - {"\n", "\t", *ZERO_WIDTH_JOINERS}
+        if unicodedata.category(each).startswith("C")
+    }
     return unicodedata.normalize("NFC", plain.translate(dict.fromkeys(dropped)).strip()) if dropped else plain
 
 
-def _stream_safe(value: str) -> Iterator[str]:
-    """Drop combining marks after the thirtieth on one letter (UAX #15, D3): the time to sort them grows with their
-    square.
+def _limit_combining_marks(value: str) -> Iterator[str]:
+    """Drop combining marks after the thirtieth on one letter (UAX #15, D3), because the time to sort them grows
+    with the square of their number.
     """
     marks = 0
     for each in value:
         marks = marks + 1 if unicodedata.combining(each) else 0
-        if marks <= _MARKS_MAX:
+        if marks <= _COMBINING_MARKS_MAX:
             yield each

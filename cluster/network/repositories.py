@@ -1,4 +1,6 @@
-"""The addresses of git repositories: which ones a project may name, and when two of them name the same repository."""
+"""Validates the addresses of git repositories, and normalizes them so that two addresses of one repository compare
+equal.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +9,16 @@ from urllib.parse import urlsplit
 
 from swoosh.limits import ADDRESS_CHARS_MAX
 
-SCHEMES = ("file", "git", "http", "https", "ssh")
+ALLOWED_GIT_SCHEMES = ("file", "git", "http", "https", "ssh")
 _COMMIT_DIGITS_MAX = 64
 
 
-def repository_of(text: str) -> str:
-    """The repository for a user's input: a URL stays as it is, a local path becomes a ``file://`` URL.
+def parse_repository_address(text: str) -> str:
+    """Convert a user's input to a repository address. A URL stays as it is, and a local path becomes a ``file://`` URL.
 
     Raises:
-        ValueError: it cannot be used, and why. A URL with a password or token is refused, since it would stay in the
-            log forever.
+        ValueError: The input cannot be used, and the message says why. A URL with a password or token is refused, since
+            it would stay in the log forever.
     """
     local = "://" not in text and ":" not in text.partition("/")[0]
     repository = Path(text).resolve().as_uri() if local else text
@@ -29,15 +31,17 @@ def repository_of(text: str) -> str:
         raise ValueError(f"{repository.partition('::')[0]}:: is not offered; git's remote helpers run programs")
     if "://" in repository:
         parts = urlsplit(repository)
-        if parts.scheme not in SCHEMES:
-            raise ValueError(f"{parts.scheme}:// is not offered; there are {', '.join(SCHEMES)}")
+        if parts.scheme not in ALLOWED_GIT_SCHEMES:
+            raise ValueError(f"{parts.scheme}:// is not offered; there are {', '.join(ALLOWED_GIT_SCHEMES)}")
         if parts.password is not None or (parts.username is not None and parts.scheme.startswith("http")):
             raise ValueError("the URL carries credentials, which would be logged; give them to a git credential helper")
     return repository
 
 
-def place(address: str) -> str:
-    """Host and path of a repository, which are the same over HTTPS and SSH, with and without ``.git``."""
+def normalize_repository_address(address: str) -> str:
+    """Reduce a repository's address to its host and path, which are the same over HTTPS and SSH, and with or
+    without ``.git``.
+    """
     try:
         parts = urlsplit(address if "://" in address else f"ssh://{address.replace(':', '/', 1)}")
         host, path = parts.hostname, parts.path.strip("/").removesuffix(".git")

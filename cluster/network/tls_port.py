@@ -1,7 +1,8 @@
-"""A port that speaks TLS and plain HTTP at the same address, so that callers can change to TLS one by one.
+"""Serves TLS and plain HTTP at the same address, so that callers can change to TLS one by one.
 
-The first byte of a connection tells which it is: no HTTP method begins like a TLS handshake. asyncio must know that
-before it makes a transport, and cannot put a byte back. So this module accepts the sockets itself, and peeks.
+The first byte of a connection tells which it is, because no HTTP method begins like a TLS handshake. asyncio must know
+that before it creates a transport, and cannot put a byte back. So this module accepts the sockets itself, and peeks at
+the byte.
 """
 
 from __future__ import annotations
@@ -15,29 +16,29 @@ from itertools import islice
 
 import structlog
 
-from cluster.network.opening import listening_sockets
+from cluster.network.opening import open_listening_sockets
 from cluster.runtime.clock import Clock
 
-HANDSHAKE_RECORD = b"\x16"
-"""The first byte that a TLS client sends (RFC 8446 §5.1)."""
-HANDSHAKE_SECONDS = 10.0
-ACCEPTS_AT_ONCE = 64
-PAUSE_SECONDS = 0.1
-"""How long no connection is accepted after the system had no resources for one."""
+TLS_HANDSHAKE_FIRST_BYTE = b"\x16"
+"""A TLS client sends this byte first (RFC 8446 §5.1)."""
+HANDSHAKE_TIMEOUT_SECONDS = 10.0
+ACCEPTS_PER_ITERATION = 64
+ACCEPT_RETRY_SECONDS = 0.1
+"""No connection is accepted for this long after the system has had no resources for one."""
 
 _log = structlog.get_logger(__name__)
 
 
 class TlsPort:
-    """Listens, completes handshakes, and hands connections over.
+    """Listens, completes TLS handshakes, and hands connections over to their protocols.
 
     Args:
-        context: returns the context for a new connection.
-        secure: makes the protocol of a connection with TLS.
-        plain: makes the protocol of a connection without, from the caller's IP address.
-        waiting_max: how many connections may wait for their first byte or be in their handshake. One more closes the
-            oldest, so silent connections keep nobody out.
-        silence_seconds: how long a connection may wait for its first byte.
+        context: Returns the TLS context for a new connection.
+        secure: Creates the protocol of a connection with TLS.
+        plain: Creates the protocol of a connection without TLS, from the caller's IP address.
+        waiting_max: Limits how many connections may wait for their first byte or be in their handshake. One more closes
+            the oldest, so silent connections keep nobody out.
+        silence_seconds: Limits how long a connection may wait for its first byte.
     """
 
     def __init__(
@@ -61,10 +62,10 @@ class TlsPort:
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
-        self._listening = await listening_sockets(host, port)
+        self._listening = await open_listening_sockets(host, port)
         self.port = self._listening[0].getsockname()[1]
         for each in self._listening:
-            self._watch(each)
+            self._start_accepting(each)
 
     def stop_accepting(self) -> None:
         """Close the port. Connections that were accepted are still handed over."""
@@ -77,15 +78,15 @@ class TlsPort:
         """Close the port, and the connections that are not handed over yet."""
         self.stop_accepting()
         for connection in self._waiting.values():
-            _hang_up(connection)
+            _shut_down_socket(connection)
         await asyncio.gather(*self._waiting)
 
-    def _watch(self, listening: socket.socket) -> None:
+    def _start_accepting(self, listening: socket.socket) -> None:
         if listening in self._listening:
-            self._loop.add_reader(listening.fileno(), self._accept, listening)
+            self._loop.add_reader(listening.fileno(), self._accept_connections, listening)
 
-    def _accept(self, listening: socket.socket) -> None:
-        for _ in range(ACCEPTS_AT_ONCE):
+    def _accept_connections(self, listening: socket.socket) -> None:
+        for _ in range(ACCEPTS_PER_ITERATION):
             try:
                 connection, address = listening.accept()
             except (BlockingIOError, ConnectionAbortedError):
@@ -93,22 +94,25 @@ class TlsPort:
             except OSError as error:
                 _log.warning("connection not accepted", reason=str(error))
                 self._loop.remove_reader(listening.fileno())
-                self._clock.call_later(PAUSE_SECONDS, lambda: self._watch(listening))
+                self._clock.call_later(ACCEPT_RETRY_SECONDS, lambda: self._start_accepting(listening))
                 return
             connection.setblocking(False)
-            task = self._loop.create_task(self._hand_over(connection, address[0]))
+            task = self._loop.create_task(self._attach_protocol(connection, address[0]))
             self._waiting[task] = connection
             task.add_done_callback(self._waiting.pop)
             for oldest in islice(self._waiting.values(), max(0, len(self._waiting) - self._waiting_max)):
-                _hang_up(oldest)
+                _shut_down_socket(oldest)
 
-    async def _hand_over(self, connection: socket.socket, address: str) -> None:
+    async def _attach_protocol(self, connection: socket.socket, address: str) -> None:
         with connection:  # the transport gets a copy, so this one can still end the handshake
             try:
-                first = await self._first_byte(connection)
-                if first == HANDSHAKE_RECORD:
+                first = await self._peek_first_byte(connection)
+                if first == TLS_HANDSHAKE_FIRST_BYTE:
                     await self._loop.connect_accepted_socket(
-                        self._secure, connection.dup(), ssl=self._context(), ssl_handshake_timeout=HANDSHAKE_SECONDS
+                        self._secure,
+                        connection.dup(),
+                        ssl=self._context(),
+                        ssl_handshake_timeout=HANDSHAKE_TIMEOUT_SECONDS,
                     )
                 elif first:
                     await self._loop.connect_accepted_socket(lambda: self._plain(address), connection.dup())
@@ -117,10 +121,10 @@ class TlsPort:
             except OSError:
                 pass  # the caller has left, or was too slow
 
-    async def _first_byte(self, connection: socket.socket) -> bytes:
-        """The first byte, which stays unread. Empty if the connection ends before it."""
+    async def _peek_first_byte(self, connection: socket.socket) -> bytes:
+        """Return the first byte without consuming it. Return no bytes if the connection ends before it."""
         readable = asyncio.Event()
-        timer = self._clock.call_later(self._silence_seconds, lambda: _hang_up(connection))
+        timer = self._clock.call_later(self._silence_seconds, lambda: _shut_down_socket(connection))
         self._loop.add_reader(connection.fileno(), readable.set)
         try:
             await readable.wait()
@@ -130,7 +134,7 @@ class TlsPort:
         return connection.recv(1, socket.MSG_PEEK)
 
 
-def _hang_up(connection: socket.socket) -> None:
-    """End a connection. Whatever waits for it then sees its end, and closes the socket."""
+def _shut_down_socket(connection: socket.socket) -> None:
+    """End a connection. The task that waits for it then sees its end, and closes the socket."""
     with suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from cluster.config import Address, Config
-from swoosh.state import Members
+from cluster.config import Address, NodeConfig
+from swoosh.state import MembersRegion
 
 
 class AddressBook(Mapping[str, Address]):
@@ -16,13 +16,13 @@ class AddressBook(Mapping[str, Address]):
     node a voter.
     """
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: NodeConfig) -> None:
         self._me, self._configured = config.node_id, config.members
         self.names: set[str] = set()
         """Every node that may connect. That includes removed nodes, so that they can learn of their removal."""
-        self.update(Members())
+        self.update(MembersRegion())
 
-    def update(self, members: Members) -> None:
+    def update(self, members: MembersRegion) -> None:
         """Update the names and addresses from the members in the replicated state."""
         adding, retired = members.change.adding if members.change else {}, members.retired or {}
         known = {name: (each.host, each.port) for name, each in members.nodes.items() if each.host and each.port}

@@ -22,17 +22,17 @@ from cluster.node.automatic_votes import build_council_inputs, is_agent_present
 from cluster.providers.environment import is_from_receiver
 from cluster.providers.provider import Leadership
 from cluster.providers.whoosh_settings import PREFIX
-from cluster.runtime.clock import Bell
+from cluster.runtime.clock import WakeupSignal
 from swoosh import log_time
 from swoosh.entry import Item
-from swoosh.machine import Applied, Layer, Machine
+from swoosh.machine import Applied, Machine, StateOverlay
 from swoosh.outcome import Accepted
 from swoosh.outlook import holds
 from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
 from swoosh.reducer import Place
-from swoosh.regions.license import is_active
+from swoosh.regions.license import is_license_active
 from swoosh.regions.members import FINISHED
-from swoosh.state import SERVED, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
+from swoosh.state import SERVED_REGION_NAMES, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
 
 PACE_SECONDS = 0.05
 SWEEP_SECONDS = 0.5
@@ -156,7 +156,7 @@ class AutomaticProposals:
         self._boots_default = boots_default
         self._rejoining_stores = rejoining_stores
         self._changed_projects: dict[str, None] = {}
-        self._bell = Bell()
+        self._bell = WakeupSignal()
         self._unswept: list[str] = []
         self._began_ms = leadership.now_ms
         self._hold_ended_ms: dict[str, float] = {}
@@ -169,14 +169,14 @@ class AutomaticProposals:
         """Mark the projects that a log entry has changed, so that they are checked before all others."""
         self._changed_projects.update(dict.fromkeys(record.project for record, _ in applied.records))
         if self._changed_projects:
-            self._bell.ring()
+            self._bell.wake()
 
     async def run(self) -> None:
         """Propose the transitions that are due, until cancelled: first for changed projects, then for all in turn."""
         sweep_at = self._clock.monotonic()
         while True:
             if not self._changed_projects:
-                await self._bell.rest(self._clock, sweep_at - self._clock.monotonic())
+                await self._bell.wait_for_wakeup(self._clock, sweep_at - self._clock.monotonic())
             self._detect_suspension()
             changed, self._changed_projects = self._changed_projects, {}
             projects = list(changed)
@@ -192,7 +192,7 @@ class AutomaticProposals:
     async def _collect_due_proposals(self, projects: Iterable[str]) -> list[Item]:
         items: list[Item] = []
         registry = self._machine.registry
-        licensed = is_active(registry.fact("license", registry.cluster_id), self._leadership.now_ms)
+        licensed = is_license_active(registry.fact("license", registry.cluster_id), self._leadership.now_ms)
         for number, project_id in enumerate(projects, 1):
             if len(items) >= BATCH_MAX:
                 self._changed_projects[project_id] = None
@@ -269,16 +269,16 @@ class AutomaticProposals:
     def _sign_if_acceptable(
         self, project: Project, transition: str, inputs: dict[str, Any], *, behalf: str | None = None
     ) -> Iterator[Item]:
-        shape = self._machine.chart.of(project.id).transitions.get(transition)
+        shape = self._machine.chart.get_statechart(project.id).transitions.get(transition)
         if shape is None:  # this build knows the transition, but the active statechart does not
             return
-        epoch = project.regions.epoch.get(SERVED[type(project.regions)][shape.region], 0)
+        epoch = project.regions.epoch.get(SERVED_REGION_NAMES[type(project.regions)][shape.region], 0)
         key = f"{STEWARD_KEY}{transition}:{epoch}"
         item = self._leadership.sign_proposal(project, transition, inputs, key=key, behalf=behalf)
         position = self._machine.position
-        now_us = log_time.now_us(self._machine, self._clock.wall_us())
+        now_us = log_time.compute_entry_time_us(self._machine, self._clock.wall_us())
         place = Place(position.index + 1, position.term, max(position.stamp_us + 1, now_us))
-        (outcome,) = Layer(self._machine, self._machine.chart).judge(place, item)
+        (outcome,) = StateOverlay(self._machine, self._machine.chart).evaluate_item(place, item)
         if isinstance(outcome, Accepted) and not outcome.duplicate:
             yield item
 
@@ -300,7 +300,7 @@ class AutomaticProposals:
         """Yield the claimed tasks of the board whose lease has expired, or whose keyless agent has stopped
         reporting."""
         now_ms = self._leadership.now_ms
-        for name, task in regions.tasks.entries.where(_is_claimed):
+        for name, task in regions.tasks.entries.iter_matching(_is_claimed):
             has_ended = task.expires_ms <= now_ms and self._could_agent_report(project_id, task.since_ms)
             if has_ended or self._has_agent_timed_out(task.owner):
                 yield name, task
@@ -348,7 +348,7 @@ class AutomaticProposals:
 
     def _track_hold(self, project: Project) -> None:
         """Track whether a project is on hold, because its agents cannot renew their claims during that time."""
-        shape = self._machine.chart.of(project.id).transitions.get("TASK_RETURNED")
+        shape = self._machine.chart.get_statechart(project.id).transitions.get("TASK_RETURNED")
         if shape is not None and any(holds(shape, project)):
             self._hold_ended_ms[project.id] = inf
         elif self._hold_ended_ms.get(project.id) == inf:

@@ -22,13 +22,13 @@ from msgspec.structs import asdict
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.providers.provider import NodeSigner
 from cluster.providers.watchlist import Watchlist
-from cluster.runtime.clock import Bell
+from cluster.runtime.clock import WakeupSignal
 from swoosh import quorum
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.machine import Applied
 from swoosh.outcome import Refused
-from swoosh.quorum import Vote
-from swoosh.regions.council import Poll, poll
+from swoosh.quorum import SubmittedVote
+from swoosh.regions.council import CouncilPoll, build_poll
 from swoosh.state import Council, Formation, ProjectRegions
 
 CHECK_SECONDS, IDLE_SECONDS = 0.25, 60.0
@@ -38,11 +38,11 @@ VOTE_TIMEOUT_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)
 
-SendVote = Callable[[str, Vote | None, float], Awaitable[TallyResult]]
+SendVote = Callable[[str, SubmittedVote | None, float], Awaitable[TallyResult]]
 """Sends a vote on a project's council to the leader, as `Submitter.tally_votes` does."""
 
 
-def build_council_inputs(registry: Registry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:
+def build_council_inputs(registry: SharedRegistry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:
     """Build the inputs of COUNCIL_PROFILES_LOADED for a council that a majority of the nodes will elect."""
     entries = registry.cluster.identities.entries.items()
     nodes = sorted(
@@ -66,7 +66,7 @@ def formation_inputs(formation: Formation) -> dict[str, Any]:
     return inputs
 
 
-def is_agent_present(registry: Registry, principal: str, now_ms: int) -> bool:
+def is_agent_present(registry: SharedRegistry, principal: str, now_ms: int) -> bool:
     """Return whether an agent is registered, either with a key of its own or by a fact that has not expired."""
     identity, fact = registry.identity(principal), registry.fact("agent", principal)
     return (identity is not None and "agent" in identity.roles) or (fact is not None and now_ms < fact.expires_at)
@@ -78,15 +78,15 @@ class AutomaticVotes:
     def __init__(self, signer: NodeSigner, send_vote: SendVote) -> None:
         self._signer, self._send_vote, self._machine, self._clock = signer, send_vote, signer.machine, signer.clock
         self._watched = Watchlist()
-        self._bell = Bell()
-        self._last_votes: dict[str, tuple[Poll, float]] = {}
+        self._bell = WakeupSignal()
+        self._last_votes: dict[str, tuple[CouncilPoll, float]] = {}
         """The last vote on each project, and when it was sent."""
 
     def on_applied(self, applied: Applied) -> None:
         """Watch the projects that a log entry has changed, because they may have started to form a council."""
         self._watched.mark_active(record.project for record, _ in applied.records)
         if self._watched:
-            self._bell.ring()
+            self._bell.wake()
 
     async def run(self) -> None:
         """Vote on each council that is being formed once its roles are filled, until cancelled."""
@@ -97,7 +97,7 @@ class AutomaticVotes:
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
             if not self._watched:
-                await self._bell.rest(self._clock, IDLE_SECONDS)
+                await self._bell.wait_for_wakeup(self._clock, IDLE_SECONDS)
             await self._clock.sleep(CHECK_SECONDS)
 
     async def _vote_if_due(self, project_id: str) -> None:
@@ -126,13 +126,13 @@ class AutomaticVotes:
         council = project.regions.council
         return council if council.phase == "ELECT" and council.formation is not None else None
 
-    def _find_poll_to_approve(self, project_id: str, council: Council) -> Poll | None:
+    def _find_poll_to_approve(self, project_id: str, council: Council) -> CouncilPoll | None:
         """Return the poll in which this node may approve the council now.
 
         Return None while a role is open or its agent is missing, or if this node is no elector.
         """
         registry = self._machine.registry
-        approval = poll(project_id, council, quorum.APPROVE, registry.cluster.identities.entries.get)
+        approval = build_poll(project_id, council, quorum.APPROVE_MOTION, registry.cluster.identities.entries.get)
         if isinstance(approval, Refused) or approval.lacking or self._signer.principal not in approval.electors:
             return None
         now_ms = self._signer.now_ms
@@ -140,6 +140,6 @@ class AutomaticVotes:
             approval if all(is_agent_present(registry, each.principal, now_ms) for each in approval.members) else None
         )
 
-    def _is_vote_due(self, project_id: str, motion_poll: Poll) -> bool:
+    def _is_vote_due(self, project_id: str, motion_poll: CouncilPoll) -> bool:
         last_poll, at = self._last_votes.get(project_id, (None, 0.0))
         return last_poll != motion_poll or self._clock.monotonic() >= at + REPEAT_SECONDS

@@ -31,4 +31,4 @@ class BackgroundTasks:
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.pop(task, None)
         if not task.cancelled() and (error := task.exception()) is not None:
-            exits.unforeseen("a background task of the node raised an unexpected exception", error)
+            exits.exit_on_unhandled_error("a background task of the node raised an unexpected exception", error)

@@ -10,12 +10,12 @@ from collections.abc import Generator
 from itertools import islice
 
 from swoosh.board_council import BoardCouncil
-from swoosh.client.board_view import in_order_of_addition
+from swoosh.client.board_view import sort_by_task_number
 from swoosh.client.task_index import IndexedTasks, TaskIndex
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.machine import Machine
 from swoosh.merkle import MerkleMap
-from swoosh.retention import erasure_of
+from swoosh.retention import get_last_erasure
 from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
 
 VERSIONS_MAX = 4_096
@@ -33,7 +33,7 @@ def board_version(project: Project) -> str:
 
 
 def _has_board(project: Project) -> bool:
-    return board_version(project) != UNUSED and erasure_of(project.regions) is None
+    return board_version(project) != UNUSED and get_last_erasure(project.regions) is None
 
 
 class BoardVersions:
@@ -86,7 +86,7 @@ class IndexedBoards:
 
     def build_snapshot(
         self, project: Project, council: BoardCouncil | None = None, *, keep: bool = True
-    ) -> Generator[None, None, Snapshot]:
+    ) -> Generator[None, None, FullBoardSnapshot]:
         """Build a snapshot of the project's board, and yield between steps so that the caller can do other work.
 
         Later calls do not change the result. With ``keep``, the next call for this project costs only as much as the
@@ -100,7 +100,7 @@ class IndexedBoards:
         if keep:
             self._latest[project.id] = board.entries, tasks
         queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
-        return Snapshot(Seen(board.rules, tasks, council), queue, usage, board.pools or {})
+        return FullBoardSnapshot(BoardSnapshot(board.rules, tasks, council), queue, usage, board.pools or {})
 
 
 def _apply_changes(
@@ -113,7 +113,7 @@ def _apply_changes(
     changes = dict(islice(entries.changes_since(before), SLICE + 1))
     if len(changes) > SLICE or None in changes.values():
         return None
-    return tasks.with_changes(in_order_of_addition(changes)) if changes else tasks
+    return tasks.with_changes(sort_by_task_number(changes)) if changes else tasks
 
 
 def _build_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
@@ -122,7 +122,7 @@ def _build_index(entries: MerkleMap[BoardTask]) -> Generator[None, None, Indexed
     while piece := dict(islice(remaining, SLICE)):
         unsorted |= piece
         yield
-    tasks, index = IndexedTasks(in_order_of_addition(unsorted)), TaskIndex()
+    tasks, index = IndexedTasks(sort_by_task_number(unsorted)), TaskIndex()
     names = list(tasks)
     for start in range(0, len(names), SLICE):
         yield

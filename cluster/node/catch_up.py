@@ -11,15 +11,15 @@ from __future__ import annotations
 import msgspec
 from msgspec.msgpack import Decoder
 
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import PeerCall, Peers
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.greetings import Greetings
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import RaftEntry
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.machine import Machine
-from swoosh.state import Members
+from swoosh.state import MembersRegion
 
 FETCH_SECONDS = 5.0
 POLL_SECONDS = 0.1
@@ -48,14 +48,14 @@ class CatchUp:
         machine: Machine,
         greetings: Greetings,
         installer: SnapshotInstaller,
-        peers: Peers,
+        peers: PeerConnections,
         clock: Clock,
     ) -> None:
         self._raft, self._machine, self._greetings, self._installer = raft, machine, greetings, installer
         self._peers, self._clock = peers, clock
 
     @property
-    def _members(self) -> Members:
+    def _members(self) -> MembersRegion:
         return self._machine.registry.cluster.members
 
     def serve_entries(self, peer: str, applied: int) -> FetchedEntries:
@@ -69,7 +69,9 @@ class CatchUp:
         """Fetch entries whenever there is a node to fetch them from, until cancelled."""
         while True:
             if not await self._fetch_batch():
-                await self._greetings.bell.rest(self._clock, POLL_SECONDS if self._list_sources() else IDLE_SECONDS)
+                await self._greetings.bell.wait_for_wakeup(
+                    self._clock, POLL_SECONDS if self._list_sources() else IDLE_SECONDS
+                )
 
     def _list_sources(self) -> list[str]:
         """Return the nodes to fetch from, the most advanced first.
@@ -93,8 +95,10 @@ class CatchUp:
         for peer in self._list_sources():
             applied = raft.applied_index
             try:
-                fetched = await within(self._clock, FETCH_SECONDS, FETCH.ask(self._peers, peer, applied))
-            except (Unreachable, TimeoutError):
+                fetched = await run_with_timeout(
+                    self._clock, FETCH_SECONDS, FETCH.send_to_peer(self._peers, peer, applied)
+                )
+            except (UnreachableError, TimeoutError):
                 fetched = FetchedEntries([], 0)
             if applied != raft.applied_index or peer not in self._list_sources():
                 return True  # this node has moved on meanwhile

@@ -107,7 +107,7 @@ class ChangeReadiness:
         elif transition == ACTIVATION and members.change:
             yield "a change of members is in progress; finish or cancel it first"
         elif transition == ACTIVATION and (members.seals or members.retired):
-            chart = self._machine.build.find(str(inputs.get("chart_hash")))
+            chart = self._machine.build.find_by_hash(str(inputs.get("chart_hash")))
             if chart is not None and SEALED not in chart.cluster.transitions:
                 yield f"this cluster has had a change of members, which statechart {chart.version} does not know"
 

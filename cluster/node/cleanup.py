@@ -29,13 +29,13 @@ from cluster.proposals.queue import ProposalQueue
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import SnapshotInstaller
 from cluster.runtime import exits
-from cluster.runtime.clock import Bell, Clock
+from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.storage import layout
 from cluster.storage.kv import Family
 from cluster.storage.purge import Purger
 from cluster.storage.snapshots import SnapshotTaker
 from cluster.storage.store import Store
-from swoosh.entry import MarkItem
+from swoosh.entry import HashRequestItem
 from swoosh.machine import Applied, Machine
 
 ENTRIES_AFTER = 2
@@ -107,7 +107,7 @@ class Cleanup:
         self._installer, self._scrubber = installer, scrubber
         self._cleaned, self._stage = purger.read_cleaned_index(), CleanupStage.WAITING
         self._error: str | None = None
-        self._erased = Bell()
+        self._erased = WakeupSignal()
         self._is_adding_entry = False
 
     @property
@@ -121,7 +121,7 @@ class Cleanup:
     def on_applied(self, applied: Applied) -> None:
         """Start the cleanup at once if the applied entry is an erasure."""
         if self._store.erased_at == applied.position.index:
-            self._erased.ring()
+            self._erased.wake()
 
     async def run(self) -> None:
         """Clean up after each erasure, until cancelled."""
@@ -129,7 +129,7 @@ class Cleanup:
             if self.progress.is_pending:
                 await self._clean_up(self._store.erased_at)
             else:
-                await self._erased.rest(self._clock, IDLE_SECONDS)
+                await self._erased.wait_for_wakeup(self._clock, IDLE_SECONDS)
 
     async def wait_until_idle(self) -> None:
         """Wait until no work on the store is running.
@@ -176,7 +176,7 @@ class Cleanup:
 
         if self._raft.role is Role.LEADER and self._raft.suspended is None and not self._is_adding_entry:
             self._is_adding_entry = True
-            self._proposals.enqueue_note(MarkItem(), on_done)
+            self._proposals.enqueue_note(HashRequestItem(), on_done)
 
     async def _cut_log(self, first: int) -> None:
         """Delete the log entries before ``first``.

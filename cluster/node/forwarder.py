@@ -19,16 +19,16 @@ from itertools import count
 
 from msgspec.msgpack import Decoder
 
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import PeerCall, Peers
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.proposals.ranks import FairRanks, caller_of
 from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.providers.hmmm_votes import TallyResult
-from cluster.runtime.clock import Clock, done_by, within
+from cluster.runtime.clock import Clock, run_with_timeout, wait_until_deadline
 from swoosh import limits
-from swoosh.entry import Item, answer_count, pack_items, weight
-from swoosh.outcome import Answer, Code, Unavailable, not_admitted, unknown
-from swoosh.quorum import Vote
+from swoosh.entry import Item, count_item_outcomes, measure_item_bytes, pack_items
+from swoosh.outcome import Answer, Code, Unavailable, build_not_admitted, build_unknown_outcome
+from swoosh.quorum import SubmittedVote
 
 MESSAGES_IN_FLIGHT = 4
 SECONDS_EACH = 0.008
@@ -52,7 +52,7 @@ MESSAGE_BYTES_MAX = 2 * limits.BATCH_BODY_BYTES_MAX
 ForwardedItems = tuple[int, bool, bytes]
 """One caller's items in a message: milliseconds left, dry run, packed items."""
 
-TallyRequest = tuple[str, Vote | None, int]
+TallyRequest = tuple[str, SubmittedVote | None, int]
 """A request for the votes on a council: the project, a new vote if there is one, and the milliseconds left."""
 
 Submit = PeerCall[list[ForwardedItems], list[list[Answer]]]
@@ -87,7 +87,7 @@ class ForwardedCall:
     @property
     def size(self) -> int:
         """The number of answers that the call expects, which is one per proposal or fact."""
-        return sum(map(answer_count, self.items))
+        return sum(map(count_item_outcomes, self.items))
 
     def set_answers(self, answers: list[Answer]) -> None:
         """Give the caller its answers, unless it already has them."""
@@ -99,9 +99,9 @@ class ForwardedCall:
 
         The answer is "unknown" if the call may have arrived and changed something, and otherwise "not admitted".
         """
-        lost: Unavailable = not_admitted(Code.NO_LEADER, reason)
+        lost: Unavailable = build_not_admitted(Code.NO_LEADER, reason)
         if self.sent and not self.dry_run:
-            lost = unknown(reason)
+            lost = build_unknown_outcome(reason)
         self.set_answers([lost] * self.size)
 
 
@@ -144,7 +144,7 @@ class CallQueue:
 class Forwarder:
     """Forwards proposals, facts and votes from this node to the leader."""
 
-    def __init__(self, peers: Peers, clock: Clock) -> None:
+    def __init__(self, peers: PeerConnections, clock: Clock) -> None:
         self._peers = peers
         self._clock = clock
         self._channels: dict[str, LeaderChannel] = {}
@@ -167,7 +167,7 @@ class Forwarder:
         """Forward items to the leader, and return one answer per proposal or fact by `deadline` (monotonic seconds)."""
         answers: asyncio.Future[list[Answer]] = asyncio.get_running_loop().create_future()
         call = ForwardedCall(
-            items, caller_of(items[0]), deadline, dry_run, answers, sum(map(weight, items)), in_turn=in_turn
+            items, caller_of(items[0]), deadline, dry_run, answers, sum(map(measure_item_bytes, items)), in_turn=in_turn
         )
         channel = self._get_channel(leader)
         refusal = channel.check_overload(call.caller)
@@ -175,7 +175,7 @@ class Forwarder:
             return [refusal] * call.size
         channel.enqueue(call)
         try:
-            if not await done_by(self._clock, deadline, call.answers):
+            if not await wait_until_deadline(self._clock, deadline, call.answers):
                 call.fail(f"{leader}, the leader, did not answer in time")
             return call.answers.result()
         finally:
@@ -194,17 +194,17 @@ class Forwarder:
             self._channels[leader] = LeaderChannel(leader, self._peers, self._clock)
         return self._channels[leader]
 
-    async def tally_votes(self, leader: str, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+    async def tally_votes(self, leader: str, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Fetch the leader's votes on a project's council, and pass on `vote` if one is given.
 
         If the leader does not respond, it is unknown whether the vote arrived.
         """
         left = max(0.0, deadline - self._clock.monotonic())
-        request = VOTES.ask(self._peers, leader, (project, vote, int(left * 1000)))
+        request = VOTES.send_to_peer(self._peers, leader, (project, vote, int(left * 1000)))
         try:
-            return await within(self._clock, left, request)
-        except (Unreachable, TimeoutError) as error:
-            return unknown(f"{leader}, the leader: {error}")
+            return await run_with_timeout(self._clock, left, request)
+        except (UnreachableError, TimeoutError) as error:
+            return build_unknown_outcome(f"{leader}, the leader: {error}")
 
     def stop(self) -> None:
         """Cancel the messages in flight. Their outcome is unknown."""
@@ -215,7 +215,7 @@ class Forwarder:
 class LeaderChannel:
     """Queues the calls for one leader, and sends them to it in a limited number of concurrent messages."""
 
-    def __init__(self, leader: str, peers: Peers, clock: Clock) -> None:
+    def __init__(self, leader: str, peers: PeerConnections, clock: Clock) -> None:
         self._leader, self._given_up = leader, f"forwarding to {leader} was given up"
         self._peers = peers
         self._clock = clock
@@ -300,17 +300,17 @@ class LeaderChannel:
         live: list[ForwardedCall] = []
         reason = self._given_up
         request = asyncio.ensure_future(
-            peer_call.ask_once_connected(self._peers, self._leader, lambda: self._build_message(calls, live))
+            peer_call.send_once_connected(self._peers, self._leader, lambda: self._build_message(calls, live))
         )
         try:
             last = max((call.deadline for call in calls), default=0.0)
-            if await done_by(self._clock, last + LATE_ANSWER_SECONDS, request):
+            if await wait_until_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
                 answers = request.result()
                 if [len(group) for group in answers] != [call.size for call in live]:
-                    raise Unreachable("the leader's answers do not match the forwarded items")
+                    raise UnreachableError("the leader's answers do not match the forwarded items")
                 for call, call_answers in zip(live, answers, strict=True):
                     call.set_answers(call_answers)
-        except Unreachable as error:
+        except UnreachableError as error:
             reason = str(error)
         finally:
             request.cancel()

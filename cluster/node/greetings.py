@@ -14,14 +14,14 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.msgpack import Decoder
 
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node.address_book import AddressBook
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
-from cluster.runtime.clock import Bell, Clock, within
+from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
 from swoosh.machine import Machine
-from swoosh.state import Members
+from swoosh.state import MembersRegion
 
 GREET_SECONDS, ANSWER_SECONDS = 0.5, 2.0
 LEADERLESS_SECONDS = 2.0
@@ -90,7 +90,7 @@ class Greetings:
         machine: Machine,
         installer: SnapshotInstaller,
         addresses: AddressBook,
-        peers: Peers,
+        peers: PeerConnections,
         clock: Clock,
         *,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
@@ -106,11 +106,11 @@ class Greetings:
         self._is_dismissed = False
         self.received: dict[str, Greeting] = {}
         """The newest greeting from each node, whether it came as a request or as a response."""
-        self.bell = Bell()
+        self.bell = WakeupSignal()
         """This rings whenever a greeting is received."""
 
     @property
-    def _members(self) -> Members:
+    def _members(self) -> MembersRegion:
         return self._machine.registry.cluster.members
 
     @property
@@ -165,10 +165,10 @@ class Greetings:
         own = self._build_greeting(peer)
         expected, self._applied_when_asked[peer] = self._applied_when_asked.get(peer, own.applied), own.applied
         try:
-            answer = await within(self._clock, ANSWER_SECONDS, GREET.ask(self._peers, peer, own))
-        except Misunderstood:
+            answer = await run_with_timeout(self._clock, ANSWER_SECONDS, GREET.send_to_peer(self._peers, peer, own))
+        except IncompatiblePeerError:
             self._results[peer] = GreetingFailure("runs an older release; upgrade it")
-        except (Unreachable, TimeoutError) as error:
+        except (UnreachableError, TimeoutError) as error:
             self._results[peer] = GreetingFailure(f"cannot be reached: {error}")
         else:
             skew_us = max(0, own.wall_us - answer.wall_us, answer.wall_us - self._clock.wall_us())
@@ -184,7 +184,7 @@ class Greetings:
         self._is_dismissed |= greeting.dismisses
         if greeting.installing is not None:
             self._raft.retention.grant_lease(peer, greeting.installing)
-        self.bell.ring()
+        self.bell.wake()
 
     def _build_greeting(self, receiver: str) -> Greeting:
         members, hello, progress = self._members, self._raft.local_hello(), self._installer.progress

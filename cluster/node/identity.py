@@ -7,18 +7,18 @@ from cluster.raft.driver import ClusterIdentity
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.genesis import Genesis
 from swoosh.hashing import digest
 from swoosh.proposal import CLUSTER
-from swoosh.state import ClusterRegions, Members, as_cluster
+from swoosh.state import ClusterRegions, MembersRegion, as_cluster_regions
 
 
-def read_members(store: Store) -> Members:
+def read_members(store: Store) -> MembersRegion:
     """Read the voting members from the store. The log defines them, and the configuration file has no say.
 
     Raises:
-        Corrupt: the store does not hold ``@cluster``.
+        CorruptDataError: the store does not hold ``@cluster``.
     """
     return _read_cluster_regions(store).members
 
@@ -26,8 +26,8 @@ def read_members(store: Store) -> Members:
 def _read_cluster_regions(store: Store) -> ClusterRegions:
     cluster = store.project(CLUSTER)
     if cluster is None:
-        raise Corrupt("the store holds no @cluster")
-    return as_cluster(cluster.regions)
+        raise CorruptDataError("the store holds no @cluster")
+    return as_cluster_regions(cluster.regions)
 
 
 def build_identity(genesis: Genesis, chart: Chart, store: Store) -> ClusterIdentity:
@@ -39,9 +39,9 @@ def build_identity(genesis: Genesis, chart: Chart, store: Store) -> ClusterIdent
     members = cluster.members
     return ClusterIdentity(
         cluster_id=genesis_document.cluster_id(genesis),
-        genesis_hash=genesis_document.genesis_hash(genesis),
+        genesis_hash=genesis_document.compute_genesis_hash(genesis),
         config_epoch=members.config_epoch,
         member_set_hash=digest("members", sorted(members.nodes)),
-        chart_hash=(chart.find(cluster.chart.chart_hash) or chart).hash,
+        chart_hash=(chart.find_by_hash(cluster.chart.chart_hash) or chart).hash,
         reducer_version=chart_support.encode_supported_charts(chart),
     )

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.network.repositories import place
+from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
 from swoosh import state
 from swoosh.machine import Applied, Machine
@@ -77,7 +77,7 @@ class LazyIndex(ABC):
     def _reindex_projects(self, project_ids: list[str]) -> Iterator[None]:
         for project_id in project_ids:
             if (project := self._machine.project(project_id)) is not None:
-                before = self._projects.get(project_id) or state.absent(project_id)
+                before = self._projects.get(project_id) or state.build_absent_project(project_id)
                 self._projects[project_id] = project
                 yield from self._update(before, project)
 
@@ -98,7 +98,7 @@ class ProjectIndex(LazyIndex):
 
     def find_by_repository(self, address: str) -> Sequence[str]:
         """Return the projects that use a repository, however they spell its address."""
-        return self._by_repository.get(place(address), ())
+        return self._by_repository.get(normalize_repository_address(address), ())
 
     def find_by_council_member(self, principal: str) -> Sequence[str]:
         """Return the projects in which the principal is a member of the council."""
@@ -112,7 +112,9 @@ class ProjectIndex(LazyIndex):
             for regions, is_included in ((old, False), (new, True)):
                 if regions.meta.repository:
                     _set_membership(
-                        self._by_repository.setdefault(place(regions.meta.repository), []), after.id, is_included
+                        self._by_repository.setdefault(normalize_repository_address(regions.meta.repository), []),
+                        after.id,
+                        is_included,
                     )
                 for member in regions.council.members:
                     _set_membership(self._by_member.setdefault(member.principal, []), after.id, is_included)
@@ -173,7 +175,7 @@ class TasksByStatus(LazyIndex):
             keys.update(*(self._dependents.get(key, ()) for key in keys))
             takes_claims = self._accepts_claims(after, location)
             if takes_claims != self._accepts_claims(before, location):
-                keys.update(TaskKey(after.id, name, location) for name, _ in tasks.where(_is_open))
+                keys.update(TaskKey(after.id, name, location) for name, _ in tasks.iter_matching(_is_open))
             for key in sorted(keys):
                 self._reindex_task(key, old, new, takes_claims=takes_claims)
                 yield
@@ -195,7 +197,7 @@ class TasksByStatus(LazyIndex):
                 if not self._dependents[other]:
                     del self._dependents[other]
         if task is not None:
-            waits = isinstance(task, BoardTask) and task.waits_for(new.tasks.entries)
+            waits = isinstance(task, BoardTask) and task.list_blocking_dependencies(new.tasks.entries)
             _set_membership(
                 self.by_status[_whoosh_status(task)], key, not _is_open(task) or (takes_claims and not waits)
             )

@@ -9,9 +9,9 @@ from __future__ import annotations
 import ssl
 from collections.abc import Callable, Collection, Iterator
 
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.network.license_gate import LicenseGate
-from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
+from cluster.network.outbound import OutboundClient, OutboundHttpTransport, OutboundRules, extract_host_and_port
 from cluster.providers.agents import AgentInviter
 from cluster.providers.archive import Archiver
 from cluster.providers.bubble import DecisionRecordSource
@@ -29,34 +29,40 @@ from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
 
 
-def build_outbound_rules(config: Config, clock: Clock, gate: LicenseGate | None = None) -> OutboundRules:
+def build_outbound_rules(config: NodeConfig, clock: Clock, gate: LicenseGate | None = None) -> OutboundRules:
     """Build the rules that say which addresses this node may contact while its license lasts.
 
     These are the addresses in its configuration, and those of agents that match a configured pattern.
     """
     if gate is None:
         return OutboundRules(clock, list_configured_addresses(config), config.whoosh.agents)
-    return OutboundRules(clock, list_configured_addresses(config), config.whoosh.agents, gate.closed, gate.seconds_left)
+    return OutboundRules(
+        clock,
+        list_configured_addresses(config),
+        config.whoosh.agents,
+        gate.get_block_reason,
+        gate.get_grace_seconds_left,
+    )
 
 
-def list_configured_addresses(config: Config) -> list[str]:
+def list_configured_addresses(config: NodeConfig) -> list[str]:
     """Return the addresses of outside systems in the configuration."""
     urls = [url for system in config.systems for url in system.urls]
     if config.whoosh.legacy_url:
         urls.append(config.whoosh.legacy_url)
-    return [*config.outbound.allow, *map(address_of, urls)]
+    return [*config.outbound.allow, *map(extract_host_and_port, urls)]
 
 
-def open_http_client(config: Config) -> Http:
+def open_http_client(config: NodeConfig) -> OutboundHttpTransport:
     """Open the HTTP client that carries all requests to outside systems. This needs a running event loop."""
     authorities = config.outbound.authorities
     context = ssl.create_default_context(cafile=authorities) if authorities else None
-    return Http(proxy=config.outbound.proxy, context=context)
+    return OutboundHttpTransport(proxy=config.outbound.proxy, context=context)
 
 
 def create_providers(
-    config: Config,
-    outside: Outbound,
+    config: NodeConfig,
+    outside: OutboundClient,
     entropy: Entropy,
     store: Store,
     *,

@@ -14,7 +14,7 @@ import structlog
 from cluster.node.automatic_proposals import AutomaticProposals
 from cluster.providers.provider import Leadership, Provider
 from cluster.runtime.clock import Clock
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
 
 PROVIDER_PAUSE_SECONDS = 5.0
@@ -84,7 +84,7 @@ class LeaderWork:
         while True:
             try:
                 await provider.run(leadership)
-            except Corrupt:
+            except CorruptDataError:
                 raise
             except Exception as error:
                 provider.problem = f"{type(error).__name__}: {error}"[:300]

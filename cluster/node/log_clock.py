@@ -15,7 +15,7 @@ class LogClock:
 
     def stamp_of(self, payload: bytes) -> int:
         """Return the timestamp in an encoded log entry. Raise Corrupt if it has none."""
-        return entry.stamp_of(payload)
+        return entry.read_entry_stamp_us(payload)
 
     def newest(self) -> int:
         """Return the timestamp of the last applied log entry."""
@@ -23,8 +23,8 @@ class LogClock:
 
     def now(self) -> int:
         """Return the timestamp that a log entry would get now."""
-        return log_time.now_us(self._machine, self._clock.wall_us())
+        return log_time.compute_entry_time_us(self._machine, self._clock.wall_us())
 
     def is_accepted(self) -> bool:
         """Return whether an admin has accepted the clocks as they are now."""
-        return log_time.is_accepted(self._machine, self._clock.wall_us())
+        return log_time.is_clock_acceptance_active(self._machine, self._clock.wall_us())

@@ -27,13 +27,13 @@ from cluster.integrity.earlier_state import (
     StateNotKept,
 )
 from cluster.raft.driver import Raft
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream, python_command
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget, build_python_command
+from cluster.runtime.clock import Clock, wait_until_deadline
 from cluster.storage.history import LENGTH_BYTES, History, LogMark, encode_frame
 from cluster.storage.store import Store
 from swoosh import idempotency, limits, state, wal
-from swoosh.genesis import Genesis, Origin, cluster_id, lineage
-from swoosh.outcome import Code, Unavailable, not_admitted
+from swoosh.genesis import Genesis, RestoreOrigin, cluster_id, iter_genesis_lineage
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 from swoosh.state import Project, Row
 
 SLICE = 64
@@ -82,11 +82,11 @@ class PastStateReader:
         question = PastStateQuery(directory, self._cluster_id, project, upto, since, steps_max, self._earlier)
         work = asyncio.ensure_future(self._compute_and_verify(question))
         try:
-            if await done_by(self._clock, deadline, work):
+            if await wait_until_deadline(self._clock, deadline, work):
                 return work.result()
         finally:
             work.cancel()
-        return not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
+        return build_not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
 
     async def _compute_and_verify(self, question: PastStateQuery) -> PastState | StateNotKept:
         async with self._semaphore:
@@ -106,15 +106,15 @@ class PastStateReader:
     async def _run_child_process(self, question: PastStateQuery) -> PastStateResult:
         """Start a child process, and have it compute the requested state."""
         child = ChildProcess(
-            python_command("cluster.integrity.earlier_state"),
-            stdin=Stream.PIPE,
-            stdout=Stream.PIPE,
-            stderr=Stream.INHERITED,
+            build_python_command("cluster.integrity.earlier_state"),
+            stdin=StdioTarget.PIPE,
+            stdout=StdioTarget.PIPE,
+            stderr=StdioTarget.INHERITED,
             group=ProcessGroup.INHERITED,
         )
         async with AsyncExitStack() as stack:
             try:
-                process = await stack.enter_async_context(child.running())
+                process = await stack.enter_async_context(child.run_during_block())
             except OSError as error:
                 return StateNotKept(f"the process that computes the earlier state cannot be started: {error}")
             try:
@@ -154,7 +154,7 @@ class PastStateReader:
         return entries
 
     async def _assemble_project(self, project: str, rows: list[Row]) -> Project:
-        steps = state.project_in_steps(project, [(path, data) for path, data in rows if data is not None])
+        steps = state.load_project_in_steps(project, [(path, data) for path, data in rows if data is not None])
         while True:
             try:
                 for _ in range(SLICE):
@@ -183,15 +183,15 @@ class PastStateReader:
         if (removed := self._store.removed_records(project.id)) and removed.seq == project.seq:
             return (removed.record_hash, removed.state_hash) == (project.wal_head, project.state_hash)
         record = self._store.record(project.id, project.seq)
-        if record is None or wal.record_hash(record) != project.wal_head:
+        if record is None or wal.compute_record_hash(record) != project.wal_head:
             return False
-        return wal.decode(record).state_post_hash == project.state_hash
+        return wal.decode_wal_record(record).state_post_hash == project.state_hash
 
 
 def _list_ancestor_clusters(genesis: Genesis) -> Iterator[AncestorCluster]:
     """Yield the clusters from which this one was restored, the latest first."""
-    for each in lineage(genesis):
-        if isinstance(each.origin, Origin):
+    for each in iter_genesis_lineage(genesis):
+        if isinstance(each.origin, RestoreOrigin):
             yield AncestorCluster(cluster_id(each.origin.genesis), each.origin.index)
 
 

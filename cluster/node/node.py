@@ -12,12 +12,12 @@ from functools import partial
 
 import structlog
 
-from cluster.config import MIB, Config, Misconfigured
+from cluster.config import BYTES_PER_MIB, Misconfigured, NodeConfig
 from cluster.integrity.checkpoints import Checkpointer, exit_if_diverged
 from cluster.integrity.scrubber import StoreScrubber
 from cluster.network.license_gate import LicenseGate
-from cluster.network.outbound import Outbound, OutboundRules
-from cluster.network.peer_calls import Peers
+from cluster.network.outbound import OutboundClient, OutboundRules
+from cluster.network.peer_calls import PeerConnections
 from cluster.node import integrations_setup
 from cluster.node.address_book import AddressBook
 from cluster.node.automatic_votes import AutomaticVotes
@@ -58,7 +58,7 @@ from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import Journal
 from cluster.raft.wire import Hello
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.shhh.scanner import Scanner
@@ -83,11 +83,11 @@ _log = structlog.get_logger(__name__)
 
 
 def create_installer(
-    config: Config, others: Sequence[str], place: SnapshotInbox, peers: Peers, clock: Clock
+    config: NodeConfig, others: Sequence[str], place: SnapshotInbox, peers: PeerConnections, clock: Clock
 ) -> SnapshotInstaller:
     """Create the installer that downloads snapshots from the other nodes."""
     return SnapshotInstaller(
-        others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB)
+        others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * BYTES_PER_MIB)
     )
 
 
@@ -100,7 +100,7 @@ class Node:
 
     def __init__(
         self,
-        config: Config,
+        config: NodeConfig,
         genesis: Genesis,
         chart: Chart,
         parts: NodeDependencies,
@@ -111,20 +111,20 @@ class Node:
         """Build the node's parts. ``make_providers`` replaces the providers that the configuration names.
 
         Raises:
-            Corrupt: the store is damaged.
+            CorruptDataError: the store is damaged.
         """
         clock = self.clock = parts.clock
         self.config, self.certificate, self._parts, self._key = config, parts.certificate, parts, parts.key
         self.caller_certificate, self.elections = parts.caller_certificate, ElectionLog(config.node_id, clock)
         self._background = BackgroundTasks()
         self.spawn = self._background.spawn
-        self._check_timer: Handle | None = None
+        self._check_timer: TimerHandle | None = None
 
         store = self.store = Store(parts.kv)
         exit_if_diverged(store)
-        self.insecure, self.first_index = genesis.insecure, restore.first_index(genesis)
+        self.insecure, self.first_index = genesis.insecure, restore.compute_first_index(genesis)
         machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
-        earlier = genesis_document.earlier_ids(genesis)
+        earlier = genesis_document.list_earlier_cluster_ids(genesis)
         self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
         self.votes = VoteCollector(machine)
         gate = self.license = LicenseGate(machine, clock, earlier)
@@ -156,10 +156,10 @@ class Node:
         self.disk = DiskMonitor(
             lambda: self.raft.stalled_s,
             parts.free_bytes,
-            min_free_bytes=config.file.disk.free_min_mib * MIB,
+            min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB,
             stall_timeout=config.timing.election_min,
         )
-        self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * MIB)
+        self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
         self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.stalled_s is None)
         self._create_member_change_parts()
         self.health = self._create_health(gate)
@@ -247,8 +247,10 @@ class Node:
         health = Health(self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max)
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
-            lambda: self.raft.clock_problem or gate.trouble(),  # a wrong clock lets every license look expired
-            lambda: None if self.certificate is None else self.certificate.trouble(),
+            lambda: (
+                self.raft.clock_problem or gate.describe_license_problem()
+            ),  # a wrong clock lets every license look expired
+            lambda: None if self.certificate is None else self.certificate.describe_problem(),
             lambda: (
                 find_key_problem(self._key.principal, self.machine.registry, self.config) if health.caught_up else None
             ),
@@ -323,10 +325,10 @@ class Node:
 
     def watch_files(self, files: FileWatch) -> None:
         """Reload the watched files when they change, and report errors in them as health warnings."""
-        self.health.warnings.append(lambda: files.trouble)
+        self.health.warnings.append(lambda: files.reload_problem)
         _ = self.spawn(files.run())
 
-    def reconfigure(self, config: Config) -> bool:
+    def reconfigure(self, config: NodeConfig) -> bool:
         """Switch to a reloaded configuration. Return whether it differs from the previous one."""
         if config == self.config:
             return False
@@ -338,11 +340,11 @@ class Node:
         self._start_leader_work()
         return True
 
-    def _create_providers(self, config: Config) -> tuple[Provider, ...]:
-        self.outbound_rules.allow(integrations_setup.list_configured_addresses(config))
+    def _create_providers(self, config: NodeConfig) -> tuple[Provider, ...]:
+        self.outbound_rules.set_allowed_addresses(integrations_setup.list_configured_addresses(config))
         if self._make_providers is not None:
             return tuple(self._make_providers(self.outbound_rules, self.store))
-        outbound = Outbound(self.outbound_rules, self._parts.send)
+        outbound = OutboundClient(self.outbound_rules, self._parts.send)
         made = integrations_setup.create_providers(
             *(config, outbound, self._parts.entropy, self.store),
             archive=self._parts.archive,
@@ -418,7 +420,7 @@ class Node:
         try:
             self._run_periodic_checks()
         except Exception as error:
-            exits.unforeseen("the node's periodic check raised an unexpected exception", error)
+            exits.exit_on_unhandled_error("the node's periodic check raised an unexpected exception", error)
         self._check_timer = self.clock.call_later(CHECK_SECONDS, self._check_regularly)
 
     def _run_periodic_checks(self) -> None:

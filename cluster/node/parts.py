@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from cluster.network.outbound import Send
-from cluster.network.peer_calls import Peers
+from cluster.network.outbound import CallSender
+from cluster.network.peer_calls import PeerConnections
 from cluster.node.address_book import AddressBook
 from cluster.raft.driver import RaftTransport
 from cluster.raft.journal import MEMORY_ENTRIES
@@ -18,7 +18,7 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
-from cluster.security.renewal import Renewal
+from cluster.security.renewal import NodeCertificateReloader
 from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.disk_usage import DiskUsage
 from cluster.storage.history import History
@@ -66,13 +66,13 @@ class NodeDependencies:
     place: SnapshotInbox
     purger: Purger
     transport: RaftTransport
-    peers: Peers
-    send: Send
+    peers: PeerConnections
+    send: CallSender
     free_bytes: Callable[[], int]
     measure_disk: Callable[[], Awaitable[DiskUsage]] | None = None
     check_snapshot: SnapshotCheck | None = None
     history: History | None = None
-    certificate: Renewal | None = None
+    certificate: NodeCertificateReloader | None = None
     caller_certificate: CallerCertificate | None = None
     archive: OpenFolder = DiskFolder
     addresses: AddressBook | None = None

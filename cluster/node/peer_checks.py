@@ -19,11 +19,11 @@ import msgspec
 import structlog
 from msgspec.msgpack import Decoder
 
-from cluster.config import Config
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
+from cluster.config import NodeConfig
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node.shared_settings import KEY_BYTES, SettingDigests
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.randomness import Entropy
 
 EVERY_SECONDS, RETRY_SECONDS = 2.0, 0.5
@@ -79,8 +79,8 @@ class PeerChecks:
 
     def __init__(
         self,
-        config: Config,
-        peers: Peers,
+        config: NodeConfig,
+        peers: PeerConnections,
         clock: Clock,
         entropy: Entropy,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
@@ -91,7 +91,7 @@ class PeerChecks:
         self._statuses: dict[str, _PeerStatus] = {}
         self.set_config(config)
 
-    def set_config(self, config: Config) -> None:
+    def set_config(self, config: NodeConfig) -> None:
         """Compare the settings of this configuration with those of the peers from now on."""
         self._digests = SettingDigests(config)
 
@@ -123,10 +123,10 @@ class PeerChecks:
         began = self._clock.monotonic()
         request = PeerCheckRequest(tuple(self.unreachable), self._key, self._digests.compute_digests(self._key))
         try:
-            answer = await within(self._clock, self._answer_seconds, CHECK.ask(self, name, request))
-        except Misunderstood:
+            answer = await run_with_timeout(self._clock, self._answer_seconds, CHECK.send_to_peer(self, name, request))
+        except IncompatiblePeerError:
             pass  # the peer runs an older release, but it did respond
-        except (Unreachable, TimeoutError) as error:
+        except (UnreachableError, TimeoutError) as error:
             peer.failures, peer.failure = peer.failures + 1, str(error)
             if peer.failures == FAILURES:
                 _log.warning("member unreachable for forwarding", peer=name, reason=peer.failure)

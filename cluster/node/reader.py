@@ -6,7 +6,7 @@ from cluster.integrity.checkpoints import Checkpointer
 from cluster.node.wait_limit import TooManyWaiting, WaitLimit
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
-from swoosh.outcome import Code, Unavailable, not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 READS_WAITING_MAX = 512
 INDEX_WAITERS_MAX = 128
@@ -31,7 +31,7 @@ class ReadBarrier:
         """
         halted = self._checkpoints.halted
         if consistency == "linearizable" and halted is not None:
-            return not_admitted(Code.HALTED, f"{halted}; consistency=local answers what this node has")
+            return build_not_admitted(Code.HALTED, f"{halted}; consistency=local answers what this node has")
         code, reads = Code.NO_QUORUM, self._raft.reads
         try:
             if consistency == "linearizable":
@@ -42,13 +42,13 @@ class ReadBarrier:
                 with self._index_waits.slot():
                     await self._raft.reads.wait_applied(min_index, deadline)
         except TooManyWaiting as error:
-            return not_admitted(Code.OVERLOADED, str(error))
+            return build_not_admitted(Code.OVERLOADED, str(error))
         except NotLeader as error:
             if self._raft.reads is not reads and self._raft.is_voter:  # the members have changed: ask the new ones
                 return await self.read(consistency, deadline, min_index=min_index)
-            return not_admitted(Code.NO_LEADER, str(error))
+            return build_not_admitted(Code.NO_LEADER, str(error))
         except NoQuorum as error:
             if self._disk.is_stalled:
-                return not_admitted(Code.DISK_SLOW, self._disk.problem or str(error))
-            return not_admitted(code, f"{error}; this node has applied index {self._raft.applied_index}")
+                return build_not_admitted(Code.DISK_SLOW, self._disk.problem or str(error))
+            return build_not_admitted(code, f"{error}; this node has applied index {self._raft.applied_index}")
         return None

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from cluster.runtime.clock import Clock
-from swoosh.entry import Item, signers_of
+from swoosh.entry import Item, list_item_signers
 from swoosh.outcome import Answer, Refused
 
 BUFFERED_MAX = 1_000
@@ -36,7 +36,7 @@ class RefusalLog:
         """Record the refusals among the answers to these items."""
         if not any(isinstance(answer, Refused) for answer in answers):
             return
-        signers = (signer for item in items for signer in signers_of(item))
+        signers = (signer for item in items for signer in list_item_signers(item))
         for signer, answer in zip(signers, answers, strict=True):
             if isinstance(answer, Refused):
                 self.add(answer, signer)

@@ -8,7 +8,7 @@ from pathlib import Path
 import structlog
 
 from cluster import config
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.runtime.clock import Clock
 from cluster.runtime.file_watch import FileWatch
 
@@ -16,7 +16,7 @@ _log = structlog.get_logger(__name__)
 
 
 def watch_config(
-    path: Path, current_config: Callable[[], Config], reconfigure: Callable[[Config], bool], clock: Clock
+    path: Path, current_config: Callable[[], NodeConfig], reconfigure: Callable[[NodeConfig], bool], clock: Clock
 ) -> FileWatch:
     """Create a watch that reloads the configuration when its file, or a file that it names, changes.
 
@@ -26,7 +26,7 @@ def watch_config(
     """
 
     def reload() -> None:
-        if reconfigure(config.load(path, held=current_config())):
+        if reconfigure(config.load_config(path, held=current_config())):
             _log.info("changed configuration taken")
 
     return FileWatch(lambda: (path, *current_config().used), reload, clock, what="changed configuration")

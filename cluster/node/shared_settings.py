@@ -15,14 +15,14 @@ from typing import Any
 
 import msgspec
 
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.providers.system import SystemSettings
 from swoosh.hashing import digest_bytes
 
 KEY_BYTES = 32
 
 
-def shared_settings(config: Config) -> dict[str, Any]:
+def shared_settings(config: NodeConfig) -> dict[str, Any]:
     """Return the settings that must be equal on all nodes, by their names in `swoosh.toml`.
 
     Different releases compare the names that both know, so a value must keep its form as long as it keeps its name.
@@ -58,7 +58,7 @@ def shared_settings(config: Config) -> dict[str, Any]:
 class SettingDigests:
     """Computes keyed digests of one configuration's shared settings, and compares them with those of other nodes."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: NodeConfig) -> None:
         values = shared_settings(config).items()
         self._hashes = {
             name: digest_bytes(msgspec.json.encode((name, value), order="sorted")) for name, value in values

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from shlex import quote
 
-from cluster.config import Config
-from swoosh.catalog import Registry
+from cluster.config import NodeConfig
+from swoosh.catalog import SharedRegistry
 from swoosh.principal import NODE_ROLES
 
 
-def find_key_problem(principal: str, registry: Registry, config: Config) -> str | None:
+def find_key_problem(principal: str, registry: SharedRegistry, config: NodeConfig) -> str | None:
     """Return why the cluster would refuse what this node signs as ``principal``, and how to fix that, or None."""
     identity = registry.cluster.identities.entries.get(principal)
     if identity is not None and not identity.revoked and "node" in identity.roles:

@@ -22,11 +22,11 @@ from cluster.proposals.queue import ProposalQueue
 from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
-from cluster.runtime.clock import Clock, done_by
-from swoosh.entry import Item, ProposalItem, answer_count
+from cluster.runtime.clock import Clock, wait_until_deadline
+from swoosh.entry import Item, ProposalItem, count_item_outcomes
 from swoosh.errors import Malformed
-from swoosh.outcome import Answer, Code, Refused, Unavailable, not_admitted, of_repeat
-from swoosh.quorum import Vote
+from swoosh.outcome import Answer, Code, Refused, Unavailable, adjust_answers_for_retry, build_not_admitted
+from swoosh.quorum import SubmittedVote
 
 LEADER_POLL_SECONDS = 0.1
 _LEADER_LOST = (Code.NO_LEADER, Code.OUTCOME_UNKNOWN, Code.DISK_SLOW, Code.DISK_LOW)
@@ -97,7 +97,7 @@ class Submitter:
         while True:
             answers = await self._submit_once(items, deadline, dry_run, in_turn)
             if is_outcome_unknown:
-                answers = of_repeat(answers)
+                answers = adjust_answers_for_retry(answers)
             undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST for answer in answers)
             is_outcome_unknown = is_outcome_unknown or any(
                 isinstance(answer, Unavailable) and answer.admitted for answer in answers
@@ -115,7 +115,7 @@ class Submitter:
         if self._raft.role is Role.LEADER:
             return await self.submit_as_leader(items, deadline, dry_run=dry_run, in_turn=in_turn)
         if leader is None or leader == self._raft.me:
-            return [not_admitted(Code.NO_LEADER, "no leader is known")] * sum(map(answer_count, items))
+            return [build_not_admitted(Code.NO_LEADER, "no leader is known")] * sum(map(count_item_outcomes, items))
         return await self._forwarder.submit(leader, items, deadline, dry_run=dry_run, in_turn=in_turn)
 
     async def submit_as_leader(
@@ -124,7 +124,7 @@ class Submitter:
         """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
         refusal = self._check_may_queue(items)
         if refusal is not None:
-            return [refusal] * sum(map(answer_count, items))
+            return [refusal] * sum(map(count_item_outcomes, items))
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
@@ -132,9 +132,9 @@ class Submitter:
     def _check_may_queue(self, items: Sequence[Item] = ()) -> Unavailable | None:
         """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
-            return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
+            return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
         if self._checkpoints.halted is not None:
-            return not_admitted(Code.HALTED, self._checkpoints.halted)
+            return build_not_admitted(Code.HALTED, self._checkpoints.halted)
         return self._disk.check_admission(items)
 
     async def submit_forwarded(
@@ -155,29 +155,29 @@ class Submitter:
         answers: list[Answer] = []
         for item, failure in zip(items, errors, strict=True):
             if failure is None:
-                answers.extend(islice(judged, answer_count(item)))
+                answers.extend(islice(judged, count_item_outcomes(item)))
             else:
-                answers.extend([not_admitted(Code.NO_LEADER, failure)] * answer_count(item))
+                answers.extend([build_not_admitted(Code.NO_LEADER, failure)] * count_item_outcomes(item))
         return answers
 
     # --- votes --------------------------------------------------------------------------------------------------------
 
-    async def tally_votes(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+    async def tally_votes(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Return the votes that the leader has collected on a project's council, after passing on ``vote`` if given."""
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return await self.tally_votes_as_leader(project, vote, deadline)
         if leader is None or leader == self._raft.me:
-            return not_admitted(Code.NO_LEADER, "no leader is known")
+            return build_not_admitted(Code.NO_LEADER, "no leader is known")
         return await self._forwarder.tally_votes(leader, project, vote, deadline)
 
-    async def tally_votes_as_leader(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+    async def tally_votes_as_leader(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         """Add ``vote`` if given, and return the votes on a project's council. This node must be the leader.
 
         A refusal that depends on the state is final, so it is given only once everything committed is applied.
         """
         if self._raft.role is not Role.LEADER or self._health.stopping:
-            return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
+            return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
         result = self._votes.tally(project, vote)
         if not isinstance(result, Refused) or result.code is Code.BAD_SIGNATURE:
             return result
@@ -204,7 +204,9 @@ class Submitter:
         """Wait until this node's role or the leader changes, but at most `LEADER_POLL_SECONDS`."""
         if self._leader_changed is None or self._leader_changed.done():
             self._leader_changed = asyncio.get_running_loop().create_future()
-        await done_by(self._clock, min(deadline, self._clock.monotonic() + LEADER_POLL_SECONDS), self._leader_changed)
+        await wait_until_deadline(
+            self._clock, min(deadline, self._clock.monotonic() + LEADER_POLL_SECONDS), self._leader_changed
+        )
 
     def _wake_waiting_requests(self) -> None:
         if self._leader_changed is not None and not self._leader_changed.done():

@@ -14,15 +14,24 @@ from typing import Any
 import msgspec
 
 from swoosh import addresses, canonical, entry, facts, limits, principal, signing
-from swoosh.addresses import Grammar
+from swoosh.addresses import AddressGrammar
 from swoosh.chart import Transition
-from swoosh.entry import BatchItem, FactItem, Item, ProposalItem
+from swoosh.entry import FactItem, Item, ProposalItem, SignedBatchItem
 from swoosh.errors import Malformed
-from swoosh.guards import judges_severity, may_sign
+from swoosh.guards import explain_missing_permission, supports_any_severity
 from swoosh.machine import Machine
 from swoosh.outcome import Code, Refused
-from swoosh.proposal import CLUSTER, PREVIOUS, RESERVED_KEYS, Normal, Proposal, decode, read, to_sent
-from swoosh.quorum import votes_in
+from swoosh.proposal import (
+    CLUSTER,
+    PREVIOUS_STATE_REF,
+    RESERVED_KEYS,
+    NormalizedProposal,
+    TransitionProposal,
+    decode_proposal,
+    encode_for_log,
+    parse_proposal,
+)
+from swoosh.quorum import extract_votes
 
 UNSIGNED = "every proposal is signed with Ed25519"
 UNSIGNED_FACT = "a fact is signed by its provider"
@@ -56,7 +65,7 @@ class Admission:
             if not self._insecure and _lacks_signature(document, "signer"):
                 return Refused(Code.UNSIGNED, (UNSIGNED, error.reason))
             return _refuse(error.code, error.reason)
-        if form.head == PREVIOUS:
+        if form.head == PREVIOUS_STATE_REF:
             return _refuse(Code.MALFORMED, "current_state_hash @prev is for batches under one signature", form)
         refused = self._check_signer(proposal, form)
         if refused is not None:
@@ -69,7 +78,7 @@ class Admission:
                 return _refuse(Code.BAD_SIGNATURE, signature_error, form)
         return self._check_rights(form, trusted) or self._build_item(sent, form, trusted)
 
-    def check_batch(self, document: Any) -> BatchItem | Refused:
+    def check_batch(self, document: Any) -> SignedBatchItem | Refused:
         """Check a batch of proposals under one signature. Return one item for the log, or a refusal.
 
         The document has the form ``{"proposals": […], "signer", "signature"}``.
@@ -83,7 +92,7 @@ class Admission:
             return _refuse(Code.TOO_LARGE, f"a batch holds 1 to {limits.ENTRY_PROPOSALS_MAX} proposals")
         name = principal.normalise(signer)
         signature_error = self._find_signature_error(
-            name, partial(signing.batch_preimage, proposals), signature, "these proposals"
+            name, partial(signing.build_batch_preimage, proposals), signature, "these proposals"
         )
         if signature_error is not None:
             return _refuse(Code.BAD_SIGNATURE, signature_error)
@@ -95,10 +104,10 @@ class Admission:
             if isinstance(item, Refused):
                 return msgspec.structs.replace(item, reasons=tuple(f"proposals[{position}]: {r}" for r in item.reasons))
             items.append(item)
-            weight += entry.weight(item)
+            weight += entry.measure_item_bytes(item)
             if weight > limits.ENTRY_BYTES_MAX:  # stop before verifying more votes
                 return too_large
-        return BatchItem(name, signature, tuple(items))
+        return SignedBatchItem(name, signature, tuple(items))
 
     def recheck(self, item: Item) -> str | None:
         """Check again an item that another node has admitted. Return why this node disagrees, or None.
@@ -109,7 +118,7 @@ class Admission:
         match item:
             case ProposalItem(sent=sent) if self._is_security_sensitive(sent):
                 again: Item | Refused = self.check_proposal(canonical.parse(sent))
-            case BatchItem(signer=signer, signature=signature, proposals=members) if any(
+            case SignedBatchItem(signer=signer, signature=signature, proposals=members) if any(
                 self._is_security_sensitive(member.sent) for member in members
             ):
                 documents = [canonical.parse(member.sent) for member in members]
@@ -119,18 +128,18 @@ class Admission:
         return None if again == item else "its signatures or rights do not verify at the leader"
 
     def _is_security_sensitive(self, sent: bytes) -> bool:
-        proposal = decode(sent)
-        transition = self._machine.chart.of(proposal.project).resolve(proposal.transition)
+        proposal = decode_proposal(sent)
+        transition = self._machine.chart.get_statechart(proposal.project).find_transition(proposal.transition)
         return proposal.project == CLUSTER or (transition is not None and transition.region in _SENSITIVE_REGIONS)
 
     def check_fact(self, document: Any) -> FactItem | Refused:
         """Check the form, signature and rights of a fact from a provider. Return its item for the log, or a refusal."""
         if not isinstance(document, dict):
             return _refuse(Code.MALFORMED, "a fact is a JSON object")
-        sent = to_sent(document)
+        sent = encode_for_log(document)
         try:
-            fact = facts.decode(sent)
-            facts.check_new(fact, any_severity=judges_severity(self._machine.chart))
+            fact = facts.decode_fact(sent)
+            facts.check_new_fact(fact, any_severity=supports_any_severity(self._machine.chart))
         except Malformed as error:
             if _lacks_signature(document, "provider"):
                 return Refused(Code.UNSIGNED, (UNSIGNED_FACT, error.reason))
@@ -142,7 +151,7 @@ class Admission:
         if identity is None:
             return _refuse(Code.UNKNOWN_SIGNER, f"{provider[:120]} is not registered, or revoked")
         signature_error = self._find_signature_error(
-            provider, partial(signing.fact_preimage, document), fact.signature, "this fact"
+            provider, partial(signing.build_fact_preimage, document), fact.signature, "this fact"
         )
         if signature_error is not None:
             return _refuse(Code.BAD_SIGNATURE, signature_error)
@@ -173,19 +182,19 @@ class Admission:
                 )
         return f"the signature is not {signer[:120]}'s over {subject}"
 
-    def _parse_proposal(self, document: Any) -> tuple[bytes, Proposal, Normal]:
+    def _parse_proposal(self, document: Any) -> tuple[bytes, TransitionProposal, NormalizedProposal]:
         if not isinstance(document, dict):
             raise Malformed("a proposal is a JSON object")
         try:
-            proposal = msgspec.convert(document, Proposal)
+            proposal = msgspec.convert(document, TransitionProposal)
         except msgspec.ValidationError as error:
             raise Malformed(f"proposal: {error}") from None
-        grammar = Grammar(self._machine.registry.setting("evidence_grammar"))
-        for position, text in enumerate(proposal.evidence if grammar is not Grammar.LENIENT else ()):
+        grammar = AddressGrammar(self._machine.registry.setting("evidence_grammar"))
+        for position, text in enumerate(proposal.evidence if grammar is not AddressGrammar.LENIENT else ()):
             addresses.check(text, f"evidence[{position}]", grammar)
         trusting = self._insecure and proposal.signature is None
-        sent = to_sent(document)
-        return sent, proposal, read(sent, trusting)
+        sent = encode_for_log(document)
+        return sent, proposal, parse_proposal(sent, trusting)
 
     def _check_batch_member(self, document: Any, signer: str) -> ProposalItem | Refused:
         try:
@@ -199,7 +208,7 @@ class Admission:
             return _refuse_unknown_signer(form)
         return self._check_rights(form, False) or self._build_item(sent, form, False)
 
-    def _check_signer(self, proposal: Proposal, form: Normal) -> Refused | None:
+    def _check_signer(self, proposal: TransitionProposal, form: NormalizedProposal) -> Refused | None:
         """Refuse a proposal that lacks a signature, or whose signer is not registered.
 
         In an insecure cluster, signers that were never registered may leave the signature out.
@@ -211,8 +220,8 @@ class Admission:
             return None
         return _refuse(Code.UNSIGNED, UNSIGNED, form)
 
-    def _check_rights(self, form: Normal, trusted: bool) -> Refused | None:
-        transition = self._machine.chart.of(form.project).resolve(form.transition)
+    def _check_rights(self, form: NormalizedProposal, trusted: bool) -> Refused | None:
+        transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         roles = ("proposer:*",) if trusted else self._get_signer_roles(form)
         if form.idem_key.startswith(RESERVED_KEYS) and "node" not in roles:
             return _refuse(
@@ -220,19 +229,19 @@ class Admission:
             )
         if transition is None:
             return None  # the reducer refuses it, with HEAD
-        lacking = may_sign(transition, roles, on_behalf=form.principal != form.signer)
+        lacking = explain_missing_permission(transition, roles, on_behalf=form.principal != form.signer)
         return None if lacking is None else _refuse(Code.NOT_AUTHORISED, lacking, form, transition)
 
-    def _get_signer_roles(self, form: Normal) -> tuple[str, ...]:
+    def _get_signer_roles(self, form: NormalizedProposal) -> tuple[str, ...]:
         identity = self._machine.registry.identity(form.signer)
         if identity is None:
             return ()
         return identity.roles if not identity.projects or form.project in identity.projects else ()
 
-    def _build_item(self, sent: bytes, form: Normal, trusted: bool) -> ProposalItem:
-        transition = self._machine.chart.of(form.project).resolve(form.transition)
+    def _build_item(self, sent: bytes, form: NormalizedProposal, trusted: bool) -> ProposalItem:
+        transition = self._machine.chart.get_statechart(form.project).find_transition(form.transition)
         name = "" if transition is None else transition.name
-        votes = votes_in(name, form.inputs, self._cluster_id, form.project)
+        votes = extract_votes(name, form.inputs, self._cluster_id, form.project)
         voters = {
             principal.normalise(voter) for voter, preimage, text in votes if _is_valid_signature(voter, preimage, text)
         }
@@ -240,7 +249,7 @@ class Admission:
 
 
 def _is_valid_signature(signer: str, preimage: bytes, signature: str) -> bool:
-    key = principal.key_of(signer)
+    key = principal.parse_public_key(signer)
     return key is not None and signing.verify(key, preimage, signature)
 
 
@@ -252,11 +261,13 @@ def _lacks_signature(document: Any, signer_field: str) -> bool:
     return isinstance(document, dict) and signer_field in document and document.get("signature") is None
 
 
-def _refuse_unknown_signer(form: Normal) -> Refused:
+def _refuse_unknown_signer(form: NormalizedProposal) -> Refused:
     return _refuse(Code.UNKNOWN_SIGNER, f"{form.signer[:120]} is not registered, or revoked", form)
 
 
-def _refuse(code: Code, reason: str, form: Normal | None = None, transition: Transition | None = None) -> Refused:
+def _refuse(
+    code: Code, reason: str, form: NormalizedProposal | None = None, transition: Transition | None = None
+) -> Refused:
     if form is None:
         return Refused(code, (reason,))
     name = transition.name if transition else form.transition

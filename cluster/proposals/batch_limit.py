@@ -16,8 +16,8 @@ from itertools import count
 from typing import NamedTuple
 
 from cluster.proposals.ranks import FairRanks
-from cluster.runtime.clock import Clock, done_by
-from swoosh.outcome import Code, Unavailable, not_admitted
+from cluster.runtime.clock import Clock, wait_until_deadline
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 RUNNING_BYTES_MAX = 128 << 10
 """This is about 256 proposals, enough to fill the next log entry while one is committed. A larger batch runs alone."""
@@ -60,7 +60,7 @@ class BatchLimit:
             last = self._waiting[-1]  # it belongs to the caller that has sent the most
             self._refuse(last, "too many batches wait on this node already")
         try:
-            if not await done_by(self._clock, deadline, verdict):
+            if not await wait_until_deadline(self._clock, deadline, verdict):
                 self._refuse(batch, "the deadline passed while this batch waited for earlier ones")
             yield verdict.result()
         finally:
@@ -93,7 +93,9 @@ class BatchLimit:
 
     def _refuse(self, batch: _WaitingBatch, reason: str) -> None:
         self._remove(batch)
-        batch.verdict.set_result(not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time"))
+        batch.verdict.set_result(
+            build_not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time")
+        )
 
     def _remove(self, batch: _WaitingBatch) -> None:
         del self._waiting[bisect_left(self._waiting, batch)]

@@ -15,12 +15,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from cluster.raft.wire import NAME_MAX, Hello
-from swoosh.chart import Chart, lost_phases
-from swoosh.entry import BatchItem, Item, ProposalItem
-from swoosh.hashing import PREFIX
+from swoosh.chart import Chart, find_removed_phases
+from swoosh.entry import Item, ProposalItem, SignedBatchItem
+from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, Code, ItemOutcome, Refused
-from swoosh.proposal import CLUSTER, decode
+from swoosh.proposal import CLUSTER, decode_proposal
 
 ACTIVATION = "CHART_ACTIVATED"
 GUARD = "chart_supported"
@@ -39,7 +39,7 @@ def encode_supported_charts(chart: Chart) -> str:
     The text goes into `Hello.reducer_version`. The first release fills that with "1", and refuses a hello with more
     members than it knows.
     """
-    return " ".join(_shorten_hash(each.hash) for each in chart.every()[: NAME_MAX // (_DIGITS + 1)])
+    return " ".join(_shorten_hash(each.hash) for each in chart.list_all_charts()[: NAME_MAX // (_DIGITS + 1)])
 
 
 def supports_chart(hello: Hello, chart_hash: str) -> bool:
@@ -51,7 +51,7 @@ def supports_chart(hello: Hello, chart_hash: str) -> bool:
 
 
 def _shorten_hash(chart_hash: str) -> str:
-    return chart_hash.removeprefix(PREFIX)[:_DIGITS]
+    return chart_hash.removeprefix(HASH_PREFIX)[:_DIGITS]
 
 
 class Objection(NamedTuple):
@@ -77,8 +77,8 @@ def find_chart_objection(
             return Objection(
                 GUARD, f"{', '.join(without)} did not report to support chart {named}; upgrade there first"
             )
-        chart = machine.build.find(named)
-        lost = lost_phases(machine.chart, chart) if chart is not None else []
+        chart = machine.build.find_by_hash(named)
+        lost = find_removed_phases(machine.chart, chart) if chart is not None else []
         if lost:
             reason = f"chart {named} lacks {', '.join(lost)}: a project in such a phase could never leave it"
             return Objection(GUARD, reason)
@@ -110,11 +110,11 @@ def extract_cluster_commands(item: Item, chart: Chart) -> Iterator[tuple[str, Ma
     """
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent:
-            proposal = decode(sent)
-            transition = chart.cluster.resolve(proposal.transition)
+            proposal = decode_proposal(sent)
+            transition = chart.cluster.find_transition(proposal.transition)
             if transition is not None and proposal.project == CLUSTER:
                 yield transition.name, proposal.inputs or {}
-        case BatchItem(proposals=proposals):
+        case SignedBatchItem(proposals=proposals):
             for member in proposals:
                 yield from extract_cluster_commands(member, chart)
         case _:

@@ -15,7 +15,7 @@ import structlog
 from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.errors import Malformed
-from swoosh.outcome import Code, Unavailable, not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 MIB = 1 << 20
 
@@ -86,11 +86,14 @@ class DiskMonitor:
         """Return a refusal if the disk is stalled or too full for these items, and otherwise None."""
         if not self.is_stalled and (not self.is_low or (items and all(map(_makes_room, items)))):
             return None
-        return not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
+        return build_not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.problem or "")
 
 
 def _makes_room(item: Item) -> bool:
     try:
-        return isinstance(item, ProposalItem) and proposal.read(item.sent, item.trusted).transition in MAKING_ROOM
+        return (
+            isinstance(item, ProposalItem)
+            and proposal.parse_proposal(item.sent, item.trusted).transition in MAKING_ROOM
+        )
     except Malformed:
         return False

@@ -19,8 +19,8 @@ import msgspec
 
 from cluster.storage.store import FirstRecord
 from swoosh.chart import Chart
-from swoosh.errors import UNREADABLE, Corrupt
-from swoosh.machine import Applied, Layer
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.machine import Applied, StateOverlay
 from swoosh.wal import WalRecord
 
 
@@ -33,11 +33,13 @@ class ProjectQuota:
         limit: how many projects one signer may create; 0 means unlimited. It may be changed later.
 
     Raises:
-        Corrupt: a stored record does not decode.
+        CorruptDataError: a stored record does not decode.
     """
 
     def __init__(self, chart: Chart, first_records: Iterable[bytes], limit: int) -> None:
-        self._creating = frozenset(row.name for each in chart.every() for row in each.transitions() if row.creates)
+        self._creating = frozenset(
+            row.name for each in chart.list_all_charts() for row in each.transitions() if row.creates
+        )
         self.limit = limit
         self._created = Counter(self.list_creators(map(_decode_first_record, first_records)))
 
@@ -50,7 +52,7 @@ class ProjectQuota:
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
 
-    def find_excess(self, trial: Layer, in_flight: Counter[str]) -> str | None:
+    def find_excess(self, trial: StateOverlay, in_flight: Counter[str]) -> str | None:
         """Return a message if ``trial`` would exceed a signer's limit of projects, and otherwise None.
 
         Projects that are committed or in flight count towards the limit.
@@ -70,5 +72,5 @@ class ProjectQuota:
 def _decode_first_record(data: bytes) -> FirstRecord:
     try:
         return msgspec.json.decode(data, type=FirstRecord)
-    except UNREADABLE as error:
-        raise Corrupt(f"WAL record does not decode: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"WAL record does not decode: {error}") from None

@@ -39,12 +39,12 @@ from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.ranks import FairRanks, caller_of
 from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader, Raft
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import EagerFuture
 from swoosh import entry as log_entry
 from swoosh import limits, log_time, state
-from swoosh.entry import Item, LogEntry, Note, ProposalItem, answer_count
-from swoosh.machine import Applied, Layer, Machine
+from swoosh.entry import Item, LogEntry, Note, ProposalItem, count_item_outcomes
+from swoosh.machine import Applied, Machine, StateOverlay
 from swoosh.outcome import (
     Accepted,
     Answer,
@@ -53,10 +53,10 @@ from swoosh.outcome import (
     ItemOutcome,
     Refused,
     Unavailable,
-    not_admitted,
-    unknown,
+    build_not_admitted,
+    build_unknown_outcome,
 )
-from swoosh.proposal import CLUSTER, decode
+from swoosh.proposal import CLUSTER, decode_proposal
 from swoosh.reducer import Place
 
 QUEUE_ITEMS_MAX = 8_192
@@ -94,14 +94,14 @@ class QueueTicket:
     ahead: int
     """The approximate number of items that were ahead of this one when it was queued."""
     on_answers: Callable[[Sequence[Answer]], None]
-    timer: Handle | None = None
+    timer: TimerHandle | None = None
     in_flight: bool = False
     is_answered: bool = False
 
     @property
     def size(self) -> int:
         """The number of answers that the item needs, which is one per proposal or fact."""
-        return answer_count(self.item)
+        return count_item_outcomes(self.item)
 
     def set_answers(self, answers: Sequence[Answer]) -> None:
         """Pass the answers to the callback, unless it was called already."""
@@ -119,9 +119,13 @@ class QueueTicket:
     def expire(self) -> None:
         """Answer an item whose deadline has passed: "unknown" if it is in flight, and otherwise "not admitted"."""
         if self.in_flight:
-            self.answer_all_with(unknown("the deadline passed while an entry with this key was on its way"))
+            self.answer_all_with(
+                build_unknown_outcome("the deadline passed while an entry with this key was on its way")
+            )
         else:
-            self.answer_all_with(not_admitted(Code.OVERLOADED, "the deadline passed before the item could be appended"))
+            self.answer_all_with(
+                build_not_admitted(Code.OVERLOADED, "the deadline passed before the item could be appended")
+            )
 
 
 UnconfirmedOutcomes = tuple[QueueTicket, tuple[ItemOutcome, ...]]
@@ -169,7 +173,7 @@ class ProposalQueue:
         answers: list[EagerFuture[Sequence[Answer]]] = [EagerFuture() for _ in items]
         refusal = self.enqueue(items, deadline, [partial(_resolve_future, each) for each in answers], dry_run=dry_run)
         if refusal is not None:
-            return [refusal] * sum(map(answer_count, items))
+            return [refusal] * sum(map(count_item_outcomes, items))
         return [answer for each in answers for answer in await each]
 
     def enqueue(
@@ -193,12 +197,12 @@ class ProposalQueue:
             else:
                 self.refuse_queued(problem, Code.CLOCK, keep=self._is_clock_acceptance)
                 if dry_run or not all(map(self._is_clock_acceptance, items)):
-                    return not_admitted(Code.CLOCK, problem)
+                    return build_not_admitted(Code.CLOCK, problem)
         signer = caller_of(items[0])  # one for all, because later items may build on earlier ones
         refusal = self.check_overload(signer)
         if refusal is not None:
             return refusal
-        weights = list(map(log_entry.weight, items))
+        weights = list(map(log_entry.measure_item_bytes, items))
         refusal = self._make_room(len(items), sum(weights), self._ranks.next_rank(signer))
         if refusal is not None:
             return refusal
@@ -239,11 +243,11 @@ class ProposalQueue:
             full = f"{len(self._queue)} items of {self._queued_bytes} bytes wait already"
             last = max(self._queue, default=None)
             if last is None or last[0] <= rank:
-                return not_admitted(Code.OVERLOADED, full)
+                return build_not_admitted(Code.OVERLOADED, full)
             self._queue.remove(last)
             heapq.heapify(self._queue)
             self._on_removed(last[-1])
-            last[-1].answer_all_with(not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
+            last[-1].answer_all_with(build_not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
         return None
 
     def _push(self, ticket: QueueTicket) -> int:
@@ -288,7 +292,7 @@ class ProposalQueue:
             if keep(ticket.item):
                 self._push(ticket)
             else:
-                ticket.answer_all_with(not_admitted(code, reason))
+                ticket.answer_all_with(build_not_admitted(code, reason))
 
     def has_clock_acceptance(self) -> bool:
         """Return whether the queue holds an admin's command to accept the clocks as they are."""
@@ -299,8 +303,8 @@ class ProposalQueue:
         clocks."""
         if not isinstance(item, ProposalItem) or CLUSTER.encode() not in item.sent:
             return False
-        sent = decode(item.sent)
-        return log_time.accepts(self._machine.chart, sent.project, sent.transition, sent.inputs)
+        sent = decode_proposal(item.sent)
+        return log_time.is_clock_acceptance(self._machine.chart, sent.project, sent.transition, sent.inputs)
 
     def has_pending(self) -> bool:
         """Return whether any items or notes wait for the next log entry."""
@@ -314,12 +318,12 @@ class ProposalQueue:
         if self._should_wait_for_more():  # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
-        layer = self._machine.pending.open()
+        layer = self._machine.pending.open_overlay()
         notes, self._notes = self._notes, deque()
         for note, _ in notes:
-            layer.judge(place, note)
+            layer.evaluate_item(place, note)
         included, outcomes, verdicts = self._judge_waiting_items(
-            layer, place, sum(log_entry.weight(note) for note, _ in notes)
+            layer, place, sum(log_entry.measure_item_bytes(note) for note, _ in notes)
         )
         if not included and not notes:
             if verdicts:
@@ -367,7 +371,7 @@ class ProposalQueue:
             settle(CommitResult.COMMITTED, applied)
 
     def _judge_waiting_items(
-        self, layer: Layer, place: Place, weight: int
+        self, layer: StateOverlay, place: Place, weight: int
     ) -> tuple[list[QueueTicket], list[ItemOutcome], list[UnconfirmedOutcomes]]:
         """Judge waiting items in the order of their ranks, until the entry is full or the limit of one tick is reached.
 
@@ -377,7 +381,7 @@ class ProposalQueue:
         included: list[QueueTicket] = []
         outcomes: list[ItemOutcome] = []
         verdicts: list[UnconfirmedOutcomes] = []
-        in_flight = Counter(self._quota.list_creators(step.record for step in self._machine.pending.steps()))
+        in_flight = Counter(self._quota.list_creators(step.record for step in self._machine.pending.iter_transitions()))
         size = 0
         turn, busy_max = self._ranks.current_round, self._busy_entry_max()
         epoch = self._machine.registry.cluster.members.config_epoch
@@ -397,10 +401,10 @@ class ProposalQueue:
             if objection is not None:
                 verdicts.append((ticket, apply_objection(judged, objection)))
             elif ticket.dry_run:
-                verdicts.append((ticket, trial.explained(judged)))
+                verdicts.append((ticket, trial.attach_field_changes(judged)))
             elif any(_changes_state(outcome) for outcome in judged):
                 ticket.in_flight = True
-                layer.absorb(trial)
+                layer.merge_overlay(trial)
                 in_flight.update(self._quota.list_creators(step.record for step in trial.steps))
                 included.append(ticket)
                 outcomes.extend(judged)
@@ -412,14 +416,14 @@ class ProposalQueue:
         return included, outcomes, verdicts
 
     def _judge_item(
-        self, layer: Layer, place: Place, item: Item, in_flight: Counter[str]
-    ) -> tuple[Layer, tuple[ItemOutcome, ...]]:
+        self, layer: StateOverlay, place: Place, item: Item, in_flight: Counter[str]
+    ) -> tuple[StateOverlay, tuple[ItemOutcome, ...]]:
         """Judge an item on a trial layer of the state.
 
         The caller merges that layer into the entry's if it is accepted.
         """
-        trial = Layer(layer, layer.chart)
-        judged = trial.judge(place, item)
+        trial = StateOverlay(layer, layer.chart)
+        judged = trial.evaluate_item(place, item)
         excess = self._quota.find_excess(trial, in_flight)
         if excess is not None:  # append none of it; only answers that repeat earlier records still hold
             judged = tuple(
@@ -461,10 +465,12 @@ def _answer_entry(
         for ticket in included:
             ticket.set_answers([next(outcomes) for _ in range(ticket.size)])
     else:
-        lost = not_admitted(Code.NO_LEADER, "leadership was lost and the entry was discarded")
+        lost = build_not_admitted(Code.NO_LEADER, "leadership was lost and the entry was discarded")
         for ticket in included:
             ticket.answer_all_with(
-                lost if fate is CommitResult.REFUSED else unknown("leadership was lost while it was on its way")
+                lost
+                if fate is CommitResult.REFUSED
+                else build_unknown_outcome("leadership was lost while it was on its way")
             )
     _send_outcomes(verdicts, fate is CommitResult.COMMITTED)
 
@@ -483,16 +489,20 @@ def _send_outcomes(verdicts: list[UnconfirmedOutcomes], confirmed: bool) -> None
         if confirmed:
             ticket.set_answers(judged)
         elif ticket.in_flight:
-            ticket.answer_all_with(unknown("an earlier proposal with this key was on its way when leadership was lost"))
+            ticket.answer_all_with(
+                build_unknown_outcome("an earlier proposal with this key was on its way when leadership was lost")
+            )
         else:
-            ticket.answer_all_with(not_admitted(Code.NO_LEADER, "leadership could not be confirmed for this verdict"))
+            ticket.answer_all_with(
+                build_not_admitted(Code.NO_LEADER, "leadership could not be confirmed for this verdict")
+            )
 
 
 def _changes_state(outcome: ItemOutcome) -> bool:
     return isinstance(outcome, FactAccepted) or (isinstance(outcome, Accepted) and not outcome.duplicate)
 
 
-def _is_recorded_duplicate(view: Machine | Layer, outcome: ItemOutcome) -> bool:
+def _is_recorded_duplicate(view: Machine | StateOverlay, outcome: ItemOutcome) -> bool:
     """Return whether the outcome is a duplicate of a record that this state already has.
 
     A committed record stays true whoever leads. A record in flight does not, nor does one of this same entry.
@@ -503,9 +513,9 @@ def _is_recorded_duplicate(view: Machine | Layer, outcome: ItemOutcome) -> bool:
     return recorded is not None and recorded.record_hash == outcome.record_hash
 
 
-def _refuse_over_quota(layer: Layer, outcome: ItemOutcome, reason: str) -> Refused:
+def _refuse_over_quota(layer: StateOverlay, outcome: ItemOutcome, reason: str) -> Refused:
     assert not isinstance(outcome, FactAccepted)
-    project = layer.project(outcome.project) or state.absent(outcome.project)
+    project = layer.project(outcome.project) or state.build_absent_project(outcome.project)
     return Refused(
         Code.TOO_MANY_PROJECTS,
         (reason,),

@@ -12,8 +12,8 @@ from collections import Counter
 
 import msgspec
 
-from swoosh.entry import BatchItem, Item
-from swoosh.errors import UNREADABLE
+from swoosh.entry import Item, SignedBatchItem
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.principal import normalise
 
 REMEMBERED = 1_024
@@ -31,8 +31,8 @@ _decoder = msgspec.json.Decoder(_SignerFields)
 def caller_of(item: Item) -> str:
     """Return the principal that signed an item, or an empty string if the item cannot be decoded."""
     try:
-        sent = _decoder.decode(item.proposals[0].sent if isinstance(item, BatchItem) else item.sent)
-    except UNREADABLE:  # another node sent it; the reducer says what is wrong
+        sent = _decoder.decode(item.proposals[0].sent if isinstance(item, SignedBatchItem) else item.sent)
+    except DECODE_OR_DEPTH_ERRORS:  # another node sent it; the reducer says what is wrong
         return ""
     return normalise(sent.signer or sent.provider)
 

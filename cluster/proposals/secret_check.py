@@ -22,10 +22,10 @@ import structlog
 
 from cluster.providers.provider import NodeSigner, ProposalRetry
 from cluster.shhh import report
-from cluster.shhh.scanner import LINE_FEED, Finding, Scanner
+from cluster.shhh.scanner import LINE_FEED, Scanner, SecretFinding
 from swoosh import canonical, limits, principal
 from swoosh.entry import Item
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.proposal import BREACH_KEY, CLUSTER, DEFAULT_PROJECT
 
@@ -63,7 +63,7 @@ class SecretCheck:
         self.counts: Counter[str] = Counter()
         """The number of findings in requests, by verdict."""
 
-    def scan_request(self, document: Any) -> tuple[Finding, ...]:
+    def scan_request(self, document: Any) -> tuple[SecretFinding, ...]:
         """Return the secrets in a request that the policy redacts or quarantines, and count them."""
         findings = self.scanner.scan(document)
         self.counts.update(finding.verdict for finding in findings)
@@ -82,7 +82,7 @@ class SecretCheck:
         return msgspec.structs.replace(refused, reasons=reasons, **names._asdict())
 
     async def refuse(
-        self, document: Any, findings: Sequence[Finding], deadline: float, *, dry_run: bool
+        self, document: Any, findings: Sequence[SecretFinding], deadline: float, *, dry_run: bool
     ) -> Refused | Unavailable:
         """Quarantine every project for which the request contains a finding, and return the refusal.
 
@@ -91,7 +91,7 @@ class SecretCheck:
         """
         if not dry_run:
             _log.warning("request refused by policy", findings=[_describe_finding(each) for each in findings])
-            key = BREACH_KEY + digest_hex("request", canonical.encode(_strip_retry_fields(document)))
+            key = BREACH_KEY + compute_hex_digest("request", canonical.encode(_strip_retry_fields(document)))
             for project, inputs in self._list_breaches(document):
                 unavailable = await self._quarantine_project(project, inputs, key, deadline)
                 if unavailable is not None:
@@ -116,11 +116,13 @@ class SecretCheck:
     def _list_breaches(self, document: Any) -> Iterator[tuple[str, dict[str, Any]]]:
         """Yield each project that the request's secrets quarantine, with the inputs of its POLICY_BREACHED."""
         signer = document.get("signer") or document.get("provider") or ""
-        by_project: dict[str, list[Finding]] = {}
+        by_project: dict[str, list[SecretFinding]] = {}
         for part, at in _split_request(document):
             project = _get_project_id(part)
             if project is not None and not self._is_exempt_from_quarantine(part):
-                by_project.setdefault(project, []).extend(report.quarantining(self.scanner.scan(part, at)))
+                by_project.setdefault(project, []).extend(
+                    report.select_quarantining_findings(self.scanner.scan(part, at))
+                )
         who = self.scanner.redact_text(principal.normalise(document.get("on_behalf_of") or signer))
         for project, findings in by_project.items():
             if findings:
@@ -134,7 +136,7 @@ class SecretCheck:
         """
         if "transition" not in part:
             return False
-        row = self._signer.machine.chart.project.resolve(str(part["transition"]))
+        row = self._signer.machine.chart.project.find_transition(str(part["transition"]))
         return row is None or row.region == "tasks"
 
     async def _quarantine_project(
@@ -194,7 +196,7 @@ def _strip_retry_fields(document: Any) -> Any:
     return lasting
 
 
-def _describe_finding(finding: Finding) -> dict[str, str]:
+def _describe_finding(finding: SecretFinding) -> dict[str, str]:
     return {
         "rule": finding.rule,
         "severity": str(finding.severity),

@@ -18,12 +18,12 @@ from functools import partial
 
 import msgspec
 
-from cluster.runtime.clock import Clock, Handle, done_by
+from cluster.runtime.clock import Clock, TimerHandle, wait_until_deadline
 from swoosh import parts, proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, Answer, Code, Refused
-from swoosh.proposal import Normal
+from swoosh.proposal import NormalizedProposal
 
 TURN_SECONDS = 0.5
 """How long the others wait for a caller that has its turn. It only has to sign and send."""
@@ -50,7 +50,7 @@ class _WaitingLine:
     """Done when the present turn is over."""
     places: dict[str, _Waiter] = field(default_factory=dict)
     turn: str | None = None
-    timer: Handle | None = None
+    timer: TimerHandle | None = None
 
 
 class TurnScheduler:
@@ -68,10 +68,12 @@ class TurnScheduler:
         If the project's state hash has changed, the refusal is delayed until it is the caller's turn, and then has the
         newest hash. At the deadline, it is returned as it is.
         """
-        sent = proposal.read(item.sent, item.trusted)
+        sent = proposal.parse_proposal(item.sent, item.trusted)
         line, project = self._lines.get(sent.project), self._machine.project(sent.project)
         if line is not None and sent.idem_key not in line.places and project and project.state_hash == sent.head:
-            await done_by(self._clock, deadline, line.over)  # a newcomer must not overtake the one that has its turn
+            await wait_until_deadline(
+                self._clock, deadline, line.over
+            )  # a newcomer must not overtake the one that has its turn
         [answer] = await self._submit([item], deadline)
         if isinstance(answer, Refused) and answer.code is Code.STALE_STATE:
             has_turn = await self._wait_for_turn(sent.project, sent.idem_key, deadline)
@@ -97,7 +99,7 @@ class TurnScheduler:
             place = line.places[key] = _Waiter(_create_future())
         if line.turn in (None, key):
             self._start_next_turn(project)
-        has_turn = await done_by(self._clock, deadline, place.called)
+        has_turn = await wait_until_deadline(self._clock, deadline, place.called)
         self._wake_waiter(place)
         return has_turn
 
@@ -136,12 +138,12 @@ class TurnScheduler:
             place.called.set_result(None)
             place.left_at = self._clock.monotonic()
 
-    def _update_refusal_head(self, refused: Refused, sent: Normal) -> Refused:
+    def _update_refusal_head(self, refused: Refused, sent: NormalizedProposal) -> Refused:
         project, chart = self._machine.project(refused.project), self._machine.chart
-        transition = chart.of(refused.project).resolve(refused.transition)
+        transition = chart.get_statechart(refused.project).find_transition(refused.transition)
         if project is None or transition is None:
             return refused
-        part = parts.concerned(chart, transition, project, sent.inputs)
+        part = parts.find_affected_part(chart, transition, project, sent.inputs)
         return msgspec.structs.replace(
             refused,
             head=project.state_hash,

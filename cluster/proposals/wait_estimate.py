@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.runtime.clock import Clock
-from swoosh.outcome import Code, Unavailable, not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 
 WAIT_SECONDS_MAX = 4.0
 """A longer wait means that items arrive faster than they are served, so new ones are refused."""
@@ -43,6 +43,6 @@ class WaitEstimate:
             seconds = max(seconds, self._clock.monotonic() - oldest)
         if seconds <= WAIT_SECONDS_MAX:
             return None
-        return not_admitted(
+        return build_not_admitted(
             Code.OVERLOADED, f"{waiting} proposals wait already, and one more would wait for {seconds:.1f} s"
         )

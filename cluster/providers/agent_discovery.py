@@ -13,10 +13,10 @@ from functools import partial
 
 import structlog
 
-from cluster.network.outbound import Blocked, NoSuchName, Outbound, Unreachable
+from cluster.network.outbound import HostNotFoundError, OutboundBlocked, OutboundClient, UnreachableError
 from cluster.providers.task_pool import TaskPool
 from cluster.providers.whoosh_settings import parse_base_url
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.clock import Clock, run_with_timeout
 
 REFRESH_SECONDS, TIMEOUT_SECONDS = 5.0, 15.0
 
@@ -31,7 +31,7 @@ class AgentDiscovery:
         lookup_errors: the reason for the failure, for each configured entry whose last lookup failed.
     """
 
-    def __init__(self, entries: Sequence[str], outbound: Outbound) -> None:
+    def __init__(self, entries: Sequence[str], outbound: OutboundClient) -> None:
         self._outbound = outbound
         self._endpoints_by_entry = {entry: [base] for entry in entries if (base := parse_base_url(entry))}
         self._names = [entry for entry in entries if entry not in self._endpoints_by_entry]
@@ -48,13 +48,13 @@ class AgentDiscovery:
     async def _look_up(self, entry: str, clock: Clock) -> float:
         """Resolve one `host:port` entry and update its agents. Return the seconds until the next lookup."""
         try:
-            addresses = await within(clock, TIMEOUT_SECONDS, self._outbound.resolve(entry))
-        except NoSuchName:
+            addresses = await run_with_timeout(clock, TIMEOUT_SECONDS, self._outbound.resolve(entry))
+        except HostNotFoundError:
             self._endpoints_by_entry[entry] = []
             self._record_failure(entry, "the name does not resolve; start the agents, or correct whoosh.discover")
-        except Blocked as error:
+        except OutboundBlocked as error:
             self._record_failure(entry, str(error))
-        except (Unreachable, TimeoutError) as error:
+        except (UnreachableError, TimeoutError) as error:
             reason = str(error) or f"no answer within {TIMEOUT_SECONDS:g} s"
             self._record_failure(
                 entry, f"the name cannot be resolved ({reason}); check whoosh.discover and this node's DNS"

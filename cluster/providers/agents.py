@@ -26,24 +26,24 @@ from typing import Any, NamedTuple
 import msgspec
 import structlog
 
-from cluster.network.outbound import Blocked, Busy, Call, Outbound, Unreachable
-from cluster.network.received_text import clean
+from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundClient, RemoteSystemBusy, UnreachableError
+from cluster.network.received_text import sanitize_text
 from cluster.providers.agent_discovery import AgentDiscovery
 from cluster.providers.provider import Leadership, is_due_for_renewal
 from cluster.providers.role_profiles import RoleProfile, resolve_profile
 from cluster.providers.task_pool import TaskPool
 from cluster.providers.watchlist import Watchlist
 from cluster.providers.whoosh_settings import PREFIX, WhooshSettings, council_address, parse_base_url, project_name
-from cluster.runtime.exits import Redact
+from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
 from swoosh import limits, quorum
-from swoosh.facts import Known
-from swoosh.hlc import HLC, time_text
+from swoosh.facts import StoredFact
+from swoosh.hlc import HLC, format_timestamp
 from swoosh.machine import Applied
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
-from swoosh.reducer import closing_phase
-from swoosh.regions.council import poll, roles_of
+from swoosh.reducer import explain_closed_gate
+from swoosh.regions.council import build_poll, list_claimable_roles
 from swoosh.state import Project, ProjectRegions
 
 POLL_SECONDS = 0.25
@@ -93,7 +93,7 @@ class AgentInviter:
 
     name = "agents"
 
-    def __init__(self, whoosh: WhooshSettings, outside: Outbound, entropy: Entropy, redact: Redact) -> None:
+    def __init__(self, whoosh: WhooshSettings, outside: OutboundClient, entropy: Entropy, redact: Redactor) -> None:
         """Create the provider. ``redact`` removes secrets from the offers that it sends."""
         self._whoosh, self._outside, self._entropy, self._redact = whoosh, outside, entropy, redact
         self._reset()
@@ -103,8 +103,8 @@ class AgentInviter:
     def _reset(self) -> None:
         """Forget everything from an earlier term, because a new leader may rely only on committed state."""
         self._watched = Watchlist()
-        self._previous_facts: MerkleMap[Known] = MerkleMap()
-        self._agent_facts: dict[str, Known] = {}
+        self._previous_facts: MerkleMap[StoredFact] = MerkleMap()
+        self._agent_facts: dict[str, StoredFact] = {}
         self._errors: dict[str, str] = {}
         """The error of the last request, for each agent that could not be reached."""
         self._expired_elections: dict[str, int] = {}
@@ -156,7 +156,7 @@ class AgentInviter:
         _start_requests(pool, renewals, RENEWALS_PER_POLL)
         _start_requests(pool, offers, OFFERS_PER_POLL)
 
-    def _list_live_agents(self, leadership: Leadership) -> list[Known]:
+    def _list_live_agents(self, leadership: Leadership) -> list[StoredFact]:
         """Return the unexpired facts of registered agents that have reported an address, sorted by principal."""
         facts, registry = leadership.registry.facts.entries, leadership.registry
         for key, fact in facts.changes_since(self._previous_facts):
@@ -174,7 +174,9 @@ class AgentInviter:
                 live.append(fact)
         return sorted(live, key=lambda fact: fact.subject)
 
-    def _plan_renewals(self, leadership: Leadership, live_agents: list[Known]) -> Iterator[tuple[str, AgentRequest]]:
+    def _plan_renewals(
+        self, leadership: Leadership, live_agents: list[StoredFact]
+    ) -> Iterator[tuple[str, AgentRequest]]:
         """Yield a named health check for each agent whose fact expires soon.
 
         Agents that have a key of their own are left out, because they renew their facts themselves.
@@ -245,17 +247,17 @@ class AgentInviter:
         base = parse_base_url(endpoint)
         if base is None:
             return self._record_failure(agent, "blocked", f"its endpoint {endpoint[:120]!r} is not http(s)://host:port")
-        call = Call(self.name, method, base + path, body, _JSON, project, TIMEOUT_SECONDS)
+        call = OutboundCall(self.name, method, base + path, body, _JSON, project, TIMEOUT_SECONDS)
         try:
             reply = await self._outside.request(call)
-        except Busy:  # it answered, so it is running
+        except RemoteSystemBusy:  # it answered, so it is running
             return True
-        except Blocked as error:
+        except OutboundBlocked as error:
             return self._record_failure(agent, "blocked", str(error))
-        except Unreachable as error:
+        except UnreachableError as error:
             return self._record_failure(agent, "failed", str(error))
         if not 200 <= reply.status < 300:
-            excerpt = " ".join(clean(reply.body[:120].decode("utf-8", "replace")).split())
+            excerpt = " ".join(sanitize_text(reply.body[:120].decode("utf-8", "replace")).split())
             return self._record_failure(agent, "failed", f"{base}{path} answers {reply.status} {excerpt}".strip())
         self.counts["answered"] += 1
         if self._errors.pop(agent, None) is not None:
@@ -271,7 +273,7 @@ class AgentInviter:
         return False
 
 
-def _merge_endpoints(registered: list[Known], discovered: list[str]) -> dict[str, str]:
+def _merge_endpoints(registered: list[StoredFact], discovered: list[str]) -> dict[str, str]:
     """Return the endpoints of registered and discovered agents, keyed by principal.
 
     An agent that was only discovered has no principal yet, so its endpoint is also its key.
@@ -311,11 +313,15 @@ def find_forming_council(leadership: Leadership, project_id: str) -> FormingCoun
     council, gates = regions.council, leadership.machine.chart.project.transitions[CLAIMED].gates
     if council.phase != "ELECT" or council.formation is None or council.board:
         return None
-    approval_poll = poll(project_id, council, quorum.APPROVE, leadership.registry.cluster.identities.entries.get)
-    if isinstance(approval_poll, Refused) or any(closing_phase(gate.closed_while, project) for gate in gates):
+    approval_poll = build_poll(
+        project_id, council, quorum.APPROVE_MOTION, leadership.registry.cluster.identities.entries.get
+    )
+    if isinstance(approval_poll, Refused) or any(explain_closed_gate(gate.closed_while, project) for gate in gates):
         return None
     filled_roles = {member.role for member in approval_poll.members}
-    return FormingCouncil(project, regions, tuple(role for role in roles_of(council) if role not in filled_roles))
+    return FormingCouncil(
+        project, regions, tuple(role for role in list_claimable_roles(council) if role not in filled_roles)
+    )
 
 
 def build_opportunity(forming: FormingCouncil, profiles: Mapping[str, RoleProfile]) -> dict[str, Any]:
@@ -338,7 +344,7 @@ def build_opportunity(forming: FormingCouncil, profiles: Mapping[str, RoleProfil
         "core_roles": describe_roles(council.planned_roles, required=True),
         "optional_roles": describe_roles(council.formation.optional_roles, required=False),
         "ucxl_address": council_address(forming.project.id),
-        "formation_deadline": time_text(council.formation.until_ms or limits.HLC_MS_MAX),
-        "created_at": time_text(HLC.parse(meta.created_hlc).ms),
+        "formation_deadline": format_timestamp(council.formation.until_ms or limits.HLC_MS_MAX),
+        "created_at": format_timestamp(HLC.parse(meta.created_hlc).ms),
         "metadata": {"election": council.election, "open_roles": list(forming.roles)},
     }

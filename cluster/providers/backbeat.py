@@ -29,7 +29,7 @@ from urllib.parse import urlsplit
 import msgspec
 import structlog
 
-from cluster.network.outbound import Blocked, Outside, Unreachable, address_of
+from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError, extract_host_and_port
 from cluster.providers import beats
 from cluster.providers.beats import (
     AGENT_NAME,
@@ -43,14 +43,14 @@ from cluster.providers.beats import (
 from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
 from cluster.providers.provider import Leadership, Provider
 from cluster.providers.system import ProviderContext, SystemSettings
-from cluster.runtime.clock import done_by
+from cluster.runtime.clock import wait_until_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import NamedFile, SealedFile
 from swoosh import facts, state
 from swoosh.errors import Malformed
-from swoosh.facts import Known
+from swoosh.facts import StoredFact
 from swoosh.outcome import FactAccepted
-from swoosh.regions.license import lapsed
+from swoosh.regions.license import explain_lapsed_license
 from swoosh.state import Project, ProjectRegions
 from swoosh.windows import BEAT_SUBJECT
 
@@ -156,7 +156,7 @@ class Backbeat:
 
     name = "backbeat"
 
-    def __init__(self, settings: BackbeatSettings, broker: Broker, outside: Outside, entropy: Entropy) -> None:
+    def __init__(self, settings: BackbeatSettings, broker: Broker, outside: OutboundGateway, entropy: Entropy) -> None:
         self._settings, self._broker, self._outside, self._entropy = settings, broker, outside, entropy
         self.problem: str | None = None
         self.counts: Counter[str] = Counter()
@@ -166,7 +166,7 @@ class Backbeat:
         for url in cycle(self._settings.urls):
             try:
                 await self._listen(leadership, url)
-            except (Blocked, Unreachable) as reason:
+            except (OutboundBlocked, UnreachableError) as reason:
                 self._set_problem(str(reason))
             await leadership.clock.sleep(RECONNECT_SECONDS * (0.5 + self._entropy.random()))
 
@@ -174,8 +174,8 @@ class Backbeat:
         """Connect to a broker and handle its messages, until the connection is lost or must be closed.
 
         Raises:
-            Blocked: the license or the outbound rules forbid the traffic.
-            Unreachable: the connection could not be opened, or was lost.
+            OutboundBlocked: the license or the outbound rules forbid the traffic.
+            UnreachableError: the connection could not be opened, or was lost.
         """
         self._require_permission(leadership, url, CONNECTING_SECONDS)
         inbox = _BeatInbox(self._settings.cluster, self.counts)
@@ -187,9 +187,9 @@ class Backbeat:
             while not relay.done():
                 self._require_permission(leadership, url, CLOSE_AHEAD_SECONDS)
                 if connection.disconnect_reason is not None:
-                    raise Unreachable(connection.disconnect_reason)
+                    raise UnreachableError(connection.disconnect_reason)
                 self._set_problem(self._describe_missing_beats(leadership, url))
-                await done_by(leadership.clock, leadership.clock.monotonic() + POLL_SECONDS, relay)
+                await wait_until_deadline(leadership.clock, leadership.clock.monotonic() + POLL_SECONDS, relay)
             await relay
         finally:
             relay.cancel()
@@ -199,7 +199,7 @@ class Backbeat:
         """Check that traffic to the broker is permitted now and for the next ``ahead_s`` seconds.
 
         Raises:
-            Blocked: the license or the outbound rules forbid the traffic.
+            OutboundBlocked: the license or the outbound rules forbid the traffic.
         """
         self._outside.permit("backbeat", url)
         registry = leadership.registry
@@ -207,9 +207,9 @@ class Backbeat:
             registry.fact("license", registry.cluster_id),
             leadership.now_ms + round(ahead_s * 1000),
         )
-        reason = license_fact and lapsed(license_fact, until_ms, registry.setting("license_grace_ms"))
+        reason = license_fact and explain_lapsed_license(license_fact, until_ms, registry.setting("license_grace_ms"))
         if reason is not None:
-            raise Blocked(f"backbeat: within {ahead_s:g} s, {reason}")
+            raise OutboundBlocked(f"backbeat: within {ahead_s:g} s, {reason}")
 
     def _describe_missing_beats(self, leadership: Leadership, url: str) -> str | None:
         recorded = leadership.registry.fact("beat", BEAT_SUBJECT)
@@ -217,7 +217,10 @@ class Backbeat:
             return None
         dropped = ", ".join(f"{count} {what}" for what, count in sorted(self.counts.items()) if what in DROPPED)
         detail = f"; dropped so far: {dropped}" if dropped else ""
-        return f"connected to {address_of(url)}, but no fresh beat of {self._settings.cluster} was heard{detail}"
+        return (
+            f"connected to {extract_host_and_port(url)}, "
+            f"but no fresh beat of {self._settings.cluster} was heard{detail}"
+        )
 
     def _set_problem(self, reason: str | None) -> None:
         if reason != self.problem and reason is not None and self.problem is None:
@@ -251,7 +254,7 @@ class Backbeat:
                 )
 
     async def _record_fact(
-        self, leadership: Leadership, kind: str, body: facts.Beat | facts.BarReport, lives_ms: int
+        self, leadership: Leadership, kind: str, body: facts.BeatFact | facts.BarReportFact, lives_ms: int
     ) -> bool:
         recorded, now_ms = leadership.registry.fact(kind, BEAT_SUBJECT), leadership.now_ms
         reason = find_drop_reason(body, recorded, now_ms)
@@ -328,9 +331,9 @@ class _BeatInbox:
 # --- deciding which messages are recorded -----------------------------------------------------------------------------
 
 
-def beat_position(message: BeatFrame | facts.Beat | BarReport | facts.BarReport) -> tuple[int, int]:
+def beat_position(message: BeatFrame | facts.BeatFact | BarReport | facts.BarReportFact) -> tuple[int, int]:
     """Return a key that orders frames by beat and phase, and bar reports by their last beat."""
-    if isinstance(message, BeatFrame | facts.Beat):
+    if isinstance(message, BeatFrame | facts.BeatFact):
         rank = (
             PHASES.index(message.phase) if message.phase in PHASES else -1
         )  # the phases of other providers are not checked
@@ -338,12 +341,14 @@ def beat_position(message: BeatFrame | facts.Beat | BarReport | facts.BarReport)
     return message.to_beat, 0
 
 
-def find_drop_reason(body: facts.Beat | facts.BarReport, recorded: Known | None, now_ms: int) -> str | None:
+def find_drop_reason(
+    body: facts.BeatFact | facts.BarReportFact, recorded: StoredFact | None, now_ms: int
+) -> str | None:
     """Return why a frame or bar report must not replace the recorded fact, or None if it may.
 
     The reason is ``late``, ``repeated`` or ``backward``.
     """
-    if isinstance(body, facts.Beat) and body.deadline_at <= now_ms:
+    if isinstance(body, facts.BeatFact) and body.deadline_at <= now_ms:
         return "late"
     if recorded is None or _is_expired(recorded, now_ms):
         return None
@@ -353,14 +358,14 @@ def find_drop_reason(body: facts.Beat | facts.BarReport, recorded: Known | None,
     return "repeated" if beat_position(body) == last else "backward"
 
 
-def count_missed_beats(body: facts.Beat | facts.BarReport, recorded: Known | None, now_ms: int) -> int:
+def count_missed_beats(body: facts.BeatFact | facts.BarReportFact, recorded: StoredFact | None, now_ms: int) -> int:
     """Return the number of beats that were skipped between the recorded frame and the frame in ``body``."""
-    if not isinstance(body, facts.Beat) or recorded is None or _is_expired(recorded, now_ms):
+    if not isinstance(body, facts.BeatFact) or recorded is None or _is_expired(recorded, now_ms):
         return 0
     return max(0, body.beat_index - int(recorded.body["beat_index"]) - 1)
 
 
-def _is_expired(recorded: Known, now_ms: int) -> bool:
+def _is_expired(recorded: StoredFact, now_ms: int) -> bool:
     return recorded.expires_at <= now_ms
 
 
@@ -415,6 +420,6 @@ async def _count_activities(leadership: Leadership) -> Counter[str]:
 def _project_activity(project: Project, regions: ProjectRegions) -> str:
     if regions.lifecycle.phase != "EXECUTION":
         return "idle"
-    control = state.control(regions)
+    control = state.derive_control_flags(regions)
     is_blocked = project.quarantined or control["Paused"] or control["Recovering"]
     return "blocked" if is_blocked else _ACTIVITY_OF_PHASE[regions.execution.phase]

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from swoosh import facts
-from swoosh.errors import UNREADABLE, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.limits import INTEGER_MAX
 
 MESSAGE_BYTES_MAX = 64 * 1024
@@ -56,9 +56,9 @@ class BeatFrame(
         if not math.isclose(self.tempo_bpm * 10, round(self.tempo_bpm * 10), rel_tol=0, abs_tol=1e-9):
             raise ValueError(f"tempo_bpm: expected a multiple of 0.1, got {self.tempo_bpm!r}")
 
-    def to_fact_body(self) -> facts.Beat:
+    def to_fact_body(self) -> facts.BeatFact:
         """Convert the frame to the body of a `beat` fact."""
-        return facts.Beat(
+        return facts.BeatFact(
             cluster_id=self.cluster_id,
             beat_index=self.beat_index,
             downbeat=self.downbeat,
@@ -97,9 +97,9 @@ class BarReport(Struct, frozen=True, kw_only=True, tag_field="type", tag="backbe
         if self.from_beat > self.to_beat:
             raise ValueError(f"to_beat: {self.to_beat} is before from_beat, {self.from_beat}")
 
-    def to_fact_body(self) -> facts.BarReport:
+    def to_fact_body(self) -> facts.BarReportFact:
         """Convert the report to the body of a `bar_report` fact."""
-        return facts.BarReport(
+        return facts.BarReportFact(
             window_id=self.window_id,
             from_beat=self.from_beat,
             to_beat=self.to_beat,
@@ -141,7 +141,7 @@ def decode(data: bytes) -> BeatFrame | BarReport:
         raise Malformed(f"backbeat: {len(data)} bytes; at most {MESSAGE_BYTES_MAX} are read")
     try:
         return _decoder.decode(data)
-    except UNREADABLE as error:
+    except DECODE_OR_DEPTH_ERRORS as error:
         if _is_legacy(data):
             raise LegacyBeatMessage("backbeat: a {bar, beat} message from before INT-A") from None
         raise Malformed(f"backbeat: {error}") from None
@@ -150,6 +150,6 @@ def decode(data: bytes) -> BeatFrame | BarReport:
 def _is_legacy(data: bytes) -> bool:
     try:
         document = msgspec.json.decode(data)
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         return False
     return isinstance(document, dict) and "type" not in document and {"bar", "beat"} <= set(document)

@@ -35,15 +35,17 @@ class DecisionRecordSource(RecordSource):
 
         Each link is included only if its target exists.
         """
-        links = {"self": [decision.address(document["dr_id"]), document["ucxl_address"]]}
+        links = {"self": [decision.format_bubble_address(document["dr_id"]), document["ucxl_address"]]}
         if document["prev_dr"]:
-            previous = decision.ucxl_address(document["project"], seq - 1)
-            links["previous"] = [decision.address(document["prev_dr"]), previous]
-        evidence = [text for text in document["evidence"] if text.startswith((addresses.UCXL, addresses.BUBBLE))]
+            previous = decision.format_ucxl_address(document["project"], seq - 1)
+            links["previous"] = [decision.format_bubble_address(document["prev_dr"]), previous]
+        evidence = [
+            text for text in document["evidence"] if text.startswith((addresses.UCXL_SCHEME, addresses.BUBBLE_SCHEME))
+        ]
         if evidence:
             links["evidence"] = evidence
         if document["transition"] in submission.SUBMITTING:
-            links["submission"] = [submission.ucxl_address(document["project"], seq)]
+            links["submission"] = [submission.format_submission_address(document["project"], seq)]
         return links
 
 

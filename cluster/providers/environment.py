@@ -21,24 +21,24 @@ from urllib.parse import quote
 
 import msgspec
 
-from cluster.network.outbound import Call, Outside, Reply
+from cluster.network.outbound import OutboundCall, OutboundGateway, Reply
 from cluster.providers import lenient
 from cluster.providers.provider import CONFLICT_CODES, Leadership, Provider, describe_fact_refusal
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.providers.task_pool import ProviderTaskError, TaskPool
 from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
-from cluster.runtime.section import AtLeastOne, SealedFile
+from cluster.runtime.section import PositiveInt, SealedFile
 from swoosh import canonical
-from swoosh.catalog import Registry
-from swoosh.errors import UNREADABLE
-from swoosh.facts import Known
-from swoosh.guards import asset_in_flight
+from swoosh.catalog import SharedRegistry
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.facts import StoredFact
+from swoosh.guards import find_pending_asset
 from swoosh.hashing import digest
 from swoosh.inputs import Count, check_hashes
 from swoosh.outcome import Accepted, Refused
 from swoosh.proposal import STEWARD_KEY
-from swoosh.regions.environment import POOL
+from swoosh.regions.environment import DEFAULT_CAPACITY_POOL
 from swoosh.state import Asset, ProjectRegions
 
 POLL_SECONDS = 0.05
@@ -67,9 +67,9 @@ class EffectReceiverSettings(SystemSettings, frozen=True):
     """URL of the effect receiver; without it, environments are not provisioned."""
     token: SealedFile = ""
     """Sealed file with the bearer token for the receiver."""
-    timeout_ms: AtLeastOne = 5_000
+    timeout_ms: PositiveInt = 5_000
     """Longest time one call to the receiver may take."""
-    every_ms: AtLeastOne = 5_000
+    every_ms: PositiveInt = 5_000
     """Time between two requests for the receiver's capacity and health."""
     cluster_id: str = ""
     """The `cluster_id` to send to the receiver; by default this cluster's. After a restore, set the old cluster's id,
@@ -111,7 +111,7 @@ class EnvironmentProvisioner:
 
     name = "environment"
 
-    def __init__(self, settings: EffectReceiverSettings, outside: Outside, entropy: Entropy) -> None:
+    def __init__(self, settings: EffectReceiverSettings, outside: OutboundGateway, entropy: Entropy) -> None:
         self._settings, self._outside, self._entropy = settings, outside, entropy
         self._unpolled_projects: list[str] = []
         self._changed_health_counts: dict[str, int] = {}
@@ -140,7 +140,7 @@ class EnvironmentProvisioner:
             regions = _get_active_regions(leadership, project_id)
             due = {
                 f"effect of {project_id}": self._run_effect
-                if regions and asset_in_flight(regions.environment)
+                if regions and find_pending_asset(regions.environment)
                 else None,
                 f"health of {project_id}": self._choose_health_job(leadership, project_id, regions)
                 if regions
@@ -215,7 +215,7 @@ class EnvironmentProvisioner:
 
     async def _check_capacity(self, leadership: Leadership) -> float:
         free = _decode_response(await self._call_receiver("GET", "/capacity"), FreeCapacity)
-        return await self._record_fact(leadership, "capacity", POOL, {"units_free": free.units_free})
+        return await self._record_fact(leadership, "capacity", DEFAULT_CAPACITY_POOL, {"units_free": free.units_free})
 
     def _choose_health_job(self, leadership: Leadership, project_id: str, regions: ProjectRegions) -> ProjectJob | None:
         """Return the job that checks or withdraws the project's health fact, or None if neither is needed."""
@@ -244,7 +244,7 @@ class EnvironmentProvisioner:
         health = _decode_response(
             await self._call_receiver("GET", f"/health/{quote(project_id, safe='')}", project_id), EnvironmentHealth
         )
-        body = {"status": health.status, "detail": lenient.clean(health.detail)[:200]}
+        body = {"status": health.status, "detail": lenient.sanitize_text(health.detail)[:200]}
         recorded = leadership.registry.fact("health", project_id)
         if recorded is not None and recorded.expires_at > leadership.now_ms:
             self._changed_health_counts[project_id] = (
@@ -275,7 +275,7 @@ class EnvironmentProvisioner:
             headers["Authorization"] = f"Bearer {self._settings.token}"
         url = self._settings.url.rstrip("/") + path
         return await self._outside.request(
-            Call("environment", method, url, body, headers, project, timeout=self._settings.timeout_ms / 1000)
+            OutboundCall("environment", method, url, body, headers, project, timeout=self._settings.timeout_ms / 1000)
         )
 
 
@@ -288,7 +288,7 @@ def effect_id(cluster_id: str, project_id: str, name: str, asset: Asset) -> str:
     return digest("effect", {"cluster_id": cluster_id, **named})
 
 
-def is_from_receiver(registry: Registry, health: Known) -> bool:
+def is_from_receiver(registry: SharedRegistry, health: StoredFact) -> bool:
     """Return whether a health fact came from the effect receiver, and not from an outside probe with its own key.
 
     The receiver's responses are signed by a node.
@@ -307,7 +307,7 @@ def _get_active_regions(leadership: Leadership, project_id: str) -> ProjectRegio
 
 def _find_pending_asset(leadership: Leadership, project_id: str) -> tuple[str, Asset] | None:
     regions = _get_active_regions(leadership, project_id)
-    name = None if regions is None else asset_in_flight(regions.environment)
+    name = None if regions is None else find_pending_asset(regions.environment)
     return None if regions is None or name is None else (name, regions.environment.assets[name])
 
 
@@ -321,7 +321,7 @@ def _decode_response(reply: Reply, kind: type[T]) -> T:
         raise ProviderTaskError(f"the receiver answers {reply.status}: {_body_excerpt(reply)}")
     try:
         return msgspec.json.decode(reply.body, type=kind)
-    except UNREADABLE as error:
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise ProviderTaskError(f"not an answer of an effect receiver: {error}") from None
 
 

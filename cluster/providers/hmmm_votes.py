@@ -19,15 +19,15 @@ from typing import Any
 import msgspec
 
 from cluster.providers.provider import Leadership
-from cluster.runtime.clock import Bell
+from cluster.runtime.clock import WakeupSignal
 from swoosh import limits, signing
 from swoosh.errors import Malformed
 from swoosh.machine import Machine
-from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, not_admitted
-from swoosh.principal import key_of, normalise
+from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted
+from swoosh.principal import normalise, parse_public_key
 from swoosh.proposal import STEWARD_KEY
-from swoosh.quorum import APPROVE, Vote
-from swoosh.regions.council import Poll, is_settled, poll
+from swoosh.quorum import APPROVE_MOTION, SubmittedVote
+from swoosh.regions.council import CouncilPoll, build_poll, is_vote_already_certified
 from swoosh.state import Council, Project, ProjectRegions
 
 POLL_SECONDS, IDLE_SECONDS = 0.25, 60.0
@@ -53,7 +53,7 @@ class HmmmEnvelope(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     hop_count: int = 0
 
 
-def parse_message(document: Any) -> Vote | dict[str, Any] | None:
+def parse_message(document: Any) -> SubmittedVote | dict[str, Any] | None:
     """Return the vote or the proposal in an HMMM message, or None if the message is not addressed to SWOOSH.
 
     Raises:
@@ -68,18 +68,18 @@ def parse_message(document: Any) -> Vote | dict[str, Any] | None:
         raise Malformed(f"type: this node reads {VOTE} and {PROPOSAL}, got {kind!r}")
     try:
         data = msgspec.convert(document, HmmmEnvelope).data
-        return data if kind == PROPOSAL else msgspec.convert(data, Vote)
+        return data if kind == PROPOSAL else msgspec.convert(data, SubmittedVote)
     except msgspec.ValidationError as error:
         raise Malformed(f"{kind}: {error}") from None
 
 
-def is_signed(vote: Vote) -> bool:
+def is_signed(vote: SubmittedVote) -> bool:
     """Return whether the voter's signature covers exactly this ballot."""
-    key = key_of(vote.voter)
+    key = parse_public_key(vote.voter)
     return key is not None and signing.verify(key, vote.preimage, vote.signature)
 
 
-def build_certificate_inputs(motion_poll: Poll, votes: list[Vote]) -> dict[str, Any]:
+def build_certificate_inputs(motion_poll: CouncilPoll, votes: list[SubmittedVote]) -> dict[str, Any]:
     """Build the inputs that carry a quorum's votes in a proposal: the election, the member set and the ballots."""
     ballots = [vote.ballot for vote in sorted(votes, key=lambda vote: normalise(vote.voter))]
     return {"election": motion_poll.election, "member_set_hash": motion_poll.member_set_hash, "votes": ballots}
@@ -99,7 +99,7 @@ class Tally(msgspec.Struct, frozen=True, tag=True):
     election: int
     threshold: int
     electorate: tuple[str, ...]
-    votes: tuple[Vote, ...]
+    votes: tuple[SubmittedVote, ...]
     became: str = ""
 
 
@@ -114,7 +114,7 @@ class BallotBox:
     ``problem`` says why that proposal failed.
     """
 
-    votes: dict[tuple[str, str], Vote] = field(default_factory=dict)
+    votes: dict[tuple[str, str], SubmittedVote] = field(default_factory=dict)
     proposed_at_hash: str = ""
     problem: str | None = None
 
@@ -127,12 +127,12 @@ class VoteCollector:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._boxes: dict[str, BallotBox] = {}
-        self._bell = Bell()
+        self._bell = WakeupSignal()
         self.problem: str | None = None
 
     # --- from callers -------------------------------------------------------------------------------------------------
 
-    def tally(self, project_id: str, vote: Vote | None = None) -> TallyResult:
+    def tally(self, project_id: str, vote: SubmittedVote | None = None) -> TallyResult:
         """Add ``vote`` if one is given, and return the votes on the project's council, or the reason for a refusal."""
         council = self._get_council(project_id)
         if council is None:
@@ -144,7 +144,7 @@ class VoteCollector:
         votes = tuple(collected[key] for key in sorted(collected))
         return Tally(project_id, council.election, council.threshold, council.electorate, votes, vote_status)
 
-    def _add_vote(self, council: Council, vote: Vote) -> str | Refused | Unavailable:
+    def _add_vote(self, council: Council, vote: SubmittedVote) -> str | Refused | Unavailable:
         """Store a vote if its signature is valid and it belongs to the current election.
 
         Return a value for `Tally.became`, or the reason why the vote was not accepted.
@@ -156,7 +156,7 @@ class VoteCollector:
             return _refuse_vote(Code.BAD_SIGNATURE, vote, f"the signature is not {voter[:120]}'s over this ballot")
         if self._machine.registry.identity(voter) is None:
             return _refuse_vote(Code.UNKNOWN_SIGNER, vote, f"{voter[:120]} is not registered, or revoked")
-        if is_settled(council, vote):
+        if is_vote_already_certified(council, vote):
             return "settled"
         motion_poll = self._get_poll(vote.project, council, vote.vote)
         refusal = motion_poll if isinstance(motion_poll, Refused) else motion_poll.objection(vote)
@@ -166,10 +166,10 @@ class VoteCollector:
         if key in box.votes:
             return "known"
         if sum(len(each.votes) for each in self._boxes.values()) >= VOTES_MAX:
-            return not_admitted(Code.OVERLOADED, f"{VOTES_MAX} votes wait for a quorum already")
+            return build_not_admitted(Code.OVERLOADED, f"{VOTES_MAX} votes wait for a quorum already")
         self._boxes[vote.project] = box
         box.votes[key], box.proposed_at_hash = vote, ""
-        self._bell.ring()
+        self._bell.wake()
         return "counted"
 
     # --- at the leader ------------------------------------------------------------------------------------------------
@@ -184,7 +184,7 @@ class VoteCollector:
                 await leadership.clock.sleep(0)  # let callers go first
             self.problem = next((box.problem for box in self._boxes.values() if box.problem), None)
             if not self._boxes:
-                await self._bell.rest(leadership.clock, IDLE_SECONDS)
+                await self._bell.wait_for_wakeup(leadership.clock, IDLE_SECONDS)
             await leadership.clock.sleep(POLL_SECONDS)
 
     async def _certify_if_quorum(self, leadership: Leadership, project_id: str) -> None:
@@ -199,8 +199,8 @@ class VoteCollector:
         if not box.votes:
             del self._boxes[project_id]
             return
-        approvals = [vote for vote in box.votes.values() if vote.vote == APPROVE]
-        motion_poll = self._get_poll(project_id, council, APPROVE)
+        approvals = [vote for vote in box.votes.values() if vote.vote == APPROVE_MOTION]
+        motion_poll = self._get_poll(project_id, council, APPROVE_MOTION)
         if isinstance(motion_poll, Refused) or motion_poll.lacking or len(approvals) < motion_poll.threshold:
             return
         if box.proposed_at_hash != project.state_hash:
@@ -213,7 +213,7 @@ class VoteCollector:
                 box.proposed_at_hash = ""
 
     async def _propose_certificate(
-        self, leadership: Leadership, project: Project, motion_poll: Poll, votes: list[Vote]
+        self, leadership: Leadership, project: Project, motion_poll: CouncilPoll, votes: list[SubmittedVote]
     ) -> Answer:
         inputs = {**build_certificate_inputs(motion_poll, votes), "threshold": motion_poll.threshold}
         item = leadership.sign_proposal(
@@ -223,12 +223,12 @@ class VoteCollector:
         (answer,) = await leadership.submit([item._replace(voters=voters)])
         return answer
 
-    def _is_still_valid(self, council: Council, vote: Vote) -> bool:
+    def _is_still_valid(self, council: Council, vote: SubmittedVote) -> bool:
         motion_poll = self._get_poll(vote.project, council, vote.vote)
         return not isinstance(motion_poll, Refused) and motion_poll.objection(vote) is None
 
-    def _get_poll(self, project_id: str, council: Council, motion: str) -> Poll | Refused:
-        return poll(project_id, council, motion, self._machine.registry.cluster.identities.entries.get)
+    def _get_poll(self, project_id: str, council: Council, motion: str) -> CouncilPoll | Refused:
+        return build_poll(project_id, council, motion, self._machine.registry.cluster.identities.entries.get)
 
     def _get_council(self, project_id: str) -> Council | None:
         project = self._machine.project(project_id)
@@ -239,5 +239,5 @@ def _describe_failure(answer: Answer) -> str:
     return "; ".join(answer.reasons) if isinstance(answer, Refused) else getattr(answer, "reason", "")
 
 
-def _refuse_vote(code: Code, vote: Vote, reason: str) -> Refused:
+def _refuse_vote(code: Code, vote: SubmittedVote, reason: str) -> Refused:
     return Refused(code, (reason,), vote.project)

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from cluster.providers.system import ConfigFileReader, parse_with_location
-from cluster.runtime.section import SealedFile, Section, opened
+from cluster.runtime.section import ConfigSection, SealedFile, resolve_file_references
 from cluster.security import webhook_seals
 from swoosh.inputs import is_printable
 from swoosh.state import ForgeKind
 
 
-class IssueSettings(Section, frozen=True):
+class IssueSettings(ConfigSection, frozen=True):
     """Webhooks that turn issues at Gitea, GitHub and GitLab into tasks. `swoosh up --forge` needs none of these
     keys."""
 
@@ -42,9 +42,9 @@ class IssueSettings(Section, frozen=True):
         Raises:
             Malformed: a signing token is damaged.
         """
-        table = opened(self, "issues", files.folder, files.secret)
+        table = resolve_file_references(self, "issues", files.folder, files.read_secret)
         parse_with_location(
-            f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.signing_key, table.gitlab_secret
+            f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.decode_signing_key, table.gitlab_secret
         )
         return replace(table, label=self.label.strip().lower(), authors=tuple(map(str.lower, self.authors)))
 

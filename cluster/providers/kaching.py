@@ -28,18 +28,25 @@ import msgspec
 import structlog
 from msgspec import field
 
-from cluster.network.outbound import Blocked, Busy, Call, Outside, Reply, Unreachable
+from cluster.network.outbound import (
+    OutboundBlocked,
+    OutboundCall,
+    OutboundGateway,
+    RemoteSystemBusy,
+    Reply,
+    UnreachableError,
+)
 from cluster.providers.license import POLL_SECONDS, LicenseFile
 from cluster.providers.provider import Leadership, Provider
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.randomness import Entropy
-from cluster.runtime.section import SealedFile, Section
+from cluster.runtime.section import ConfigSection, SealedFile
 from swoosh import canonical, facts, limits, signing
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.facts import Known
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.facts import StoredFact
 from swoosh.hashing import digest_bytes, is_hex
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.outcome import FactAccepted
 
 RETRY_SECONDS = 1.0
@@ -63,7 +70,7 @@ class NoValidToken(Exception):
 # --- the tables of the configuration ----------------------------------------------------------------------------------
 
 
-class RequestFields(Section, frozen=True):
+class RequestFields(ConfigSection, frozen=True):
     """Names of the fields in the JSON request for a token."""
 
     cluster_id: str = "cluster_id"  # Field that holds the cluster's id.
@@ -71,7 +78,7 @@ class RequestFields(Section, frozen=True):
     nonce: str = "nonce"  # Field that holds a random number.
 
 
-class ClaimNames(Section, frozen=True):
+class ClaimNames(ConfigSection, frozen=True):
     """Names of the claims in a token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
 
     license_id: str = "license_id"  # Claim that holds the license's id.
@@ -151,7 +158,7 @@ class Kaching:
 
     name = "kaching"
 
-    def __init__(self, settings: KachingSettings, node_id: str, outside: Outside, entropy: Entropy) -> None:
+    def __init__(self, settings: KachingSettings, node_id: str, outside: OutboundGateway, entropy: Entropy) -> None:
         self._settings, self._node_id, self._outside, self._entropy = settings, node_id, outside, entropy
         self.problem: str | None = None
 
@@ -163,13 +170,13 @@ class Kaching:
             await self._wait_until_renewal(leadership)
             try:
                 await self._refresh_license(leadership)
-            except (Blocked, Unreachable, NoValidToken) as error:
+            except (OutboundBlocked, UnreachableError, NoValidToken) as error:
                 current = _describe_recorded_license(self._get_recorded_license(leadership))
                 self._set_problem(f"the authority gave no valid answer: {error}; {current}")
-                retry_after = error.seconds if isinstance(error, Busy) else 0.0
-                pause = max(retry_after, self._apply_jitter(retry.failed()))
+                retry_after = error.seconds if isinstance(error, RemoteSystemBusy) else 0.0
+                pause = max(retry_after, self._apply_jitter(retry.next_pause_seconds()))
             else:
-                retry.succeeded()
+                retry.reset()
                 pause = self._apply_jitter(RETRY_SECONDS if self.problem is None else RETRY_AFTER_REFUSAL_SECONDS)
             await leadership.clock.sleep(pause)
 
@@ -190,7 +197,8 @@ class Kaching:
         """Request one token from the authority, and record the license in it if that is new.
 
         Raises:
-            Blocked, Unreachable, NoValidToken: there was no valid token, or the license could not be recorded.
+            OutboundBlocked, UnreachableError, NoValidToken: there was no valid token, or the license could not be
+            recorded.
         """
         cluster_id, nonce = leadership.registry.cluster_id, self._entropy.token(NONCE_BYTES).hex()
         request = build_token_request(self._settings, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
@@ -204,11 +212,11 @@ class Kaching:
         else:
             self._set_problem(f"license {reported.license_id} is {reported.status}, the authority says")
 
-    async def _record_license(self, leadership: Leadership, reported: facts.License) -> None:
+    async def _record_license(self, leadership: Leadership, reported: facts.LicenseFact) -> None:
         recorded = self._get_recorded_license(leadership)
         if reported.status == "active":
             if reported.valid_until <= leadership.now_ms:
-                raise NoValidToken(f"its token ran out at {time_text(reported.valid_until)}; is a clock wrong?")
+                raise NoValidToken(f"its token ran out at {format_timestamp(reported.valid_until)}; is a clock wrong?")
         elif recorded is None or (recorded.body["status"], recorded.body.get("grace_until", 0)) != (
             reported.status,
             reported.grace_until,
@@ -224,7 +232,7 @@ class Kaching:
         if not isinstance(answer, FactAccepted):
             raise NoValidToken(f"its answer could not be recorded: {answer}"[:300])
 
-    def _get_recorded_license(self, leadership: Leadership) -> Known | None:
+    def _get_recorded_license(self, leadership: Leadership) -> StoredFact | None:
         """Return the recorded fact about the configured license, or None. A fact about another license is ignored."""
         recorded = leadership.registry.fact("license", leadership.registry.cluster_id)
         return recorded if recorded is not None and recorded.body["license_id"] == self._settings.license_id else None
@@ -243,36 +251,41 @@ class Kaching:
         self.problem = None
 
 
-def _backdate_expiry(reported: facts.License, recorded: Known | None, now_ms: int) -> facts.License:
+def _backdate_expiry(reported: facts.LicenseFact, recorded: StoredFact | None, now_ms: int) -> facts.LicenseFact:
     """Return an inactive license with `valid_until` set to when it ended, even if its token is valid for longer."""
     ended = now_ms if recorded is None else min(now_ms, recorded.body["valid_until"])
     return msgspec.structs.replace(reported, valid_until=min(reported.valid_until, ended))
 
 
-def _describe_recorded_license(recorded: Known | None) -> str:
+def _describe_recorded_license(recorded: StoredFact | None) -> str:
     if recorded is None:
         return "no license is held"
     if recorded.body["status"] != "active":
         return f"the license remains {recorded.body['status']}"
-    return f"the license held is active until {time_text(recorded.body['valid_until'])}, then its grace period begins"
+    return (
+        f"the license held is active until {format_timestamp(recorded.body['valid_until'])}, "
+        "then its grace period begins"
+    )
 
 
 # --- requests and answers ---------------------------------------------------------------------------------------------
 
 
-def build_token_request(settings: KachingSettings, *, cluster_id: str, node_id: str, nonce: str) -> Call:
+def build_token_request(settings: KachingSettings, *, cluster_id: str, node_id: str, nonce: str) -> OutboundCall:
     """Build the HTTP request that asks the license authority for a token."""
     values = {"cluster_id": cluster_id, "node_id": node_id, "nonce": nonce}
     body = {name: values[field] for field, name in _list_configured_names(settings.request)}
     headers = {"Content-Type": "application/json"}
     if settings.secret_header:
         headers[settings.secret_header] = settings.secret_prefix + settings.secret
-    return Call("kaching", "POST", settings.token_url, msgspec.json.encode(body), headers, timeout=TIMEOUT_SECONDS)
+    return OutboundCall(
+        "kaching", "POST", settings.token_url, msgspec.json.encode(body), headers, timeout=TIMEOUT_SECONDS
+    )
 
 
 def parse_token_response(
     settings: KachingSettings, reply: Reply, *, cluster_id: str, nonce: str, now_ms: int
-) -> facts.License:
+) -> facts.LicenseFact:
     """Verify the token in the authority's response, and return the license that it describes.
 
     A signed refusal is returned too, whatever the HTTP status is.
@@ -294,7 +307,7 @@ def parse_token_response(
     return _build_license(settings, claims, token)
 
 
-def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.License:
+def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: str) -> facts.LicenseFact:
     status = settings.statuses.get(str(claims["status"]), claims["status"])
     if status not in STATUSES:
         raise NoValidToken(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
@@ -310,7 +323,7 @@ def _build_license(settings: KachingSettings, claims: Mapping[str, Any], token: 
     }
     try:
         canonical.check(body, "token")
-        return msgspec.convert(body, facts.License)
+        return msgspec.convert(body, facts.LicenseFact)
     except (msgspec.ValidationError, Malformed) as error:
         raise NoValidToken(f"its token cannot be read: {error}"[:300]) from None
 
@@ -323,7 +336,7 @@ def _extract_token(settings: KachingSettings, reply: Reply) -> str:
         if not settings.reply_token:
             return reply.body.decode("ascii").strip()
         return msgspec.convert(msgspec.json.decode(reply.body, type=dict[str, Any]).get(settings.reply_token), str)
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         raise NoValidToken(f"status {reply.status} without a token, which is not a signed refusal") from None
 
 
@@ -341,7 +354,7 @@ def _verify_token(settings: KachingSettings, token: str) -> dict[str, Any]:
 def _decode_segment(text: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), type=dict[str, Any])
-    except (ValueError, *UNREADABLE):
+    except (ValueError, *DECODE_OR_DEPTH_ERRORS):
         raise NoValidToken("its token is not in JWS compact form") from None
 
 

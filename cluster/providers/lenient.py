@@ -15,12 +15,12 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
 
-from cluster.network.received_text import JOINERS
-from cluster.network.received_text import clean as clean  # noqa: PLC0414 - callers know it by this name
+from cluster.network.received_text import ZERO_WIDTH_JOINERS
+from cluster.network.received_text import sanitize_text as sanitize_text  # noqa: PLC0414 - callers know it by this name
 from swoosh import limits, proposal
 from swoosh import text as text_file
 from swoosh.errors import Malformed
-from swoosh.hashing import digest, digest_hex, normalise
+from swoosh.hashing import compute_hex_digest, digest, normalise
 from swoosh.inputs import is_printable
 from swoosh.outcome import Code
 
@@ -42,7 +42,7 @@ def parse(body: bytes) -> dict[str, Any]:
     try:
         document = json.loads(body)
     except json.JSONDecodeError as error:
-        raise Malformed(f"the body is not JSON: {text_file.json_fault(error)}") from None
+        raise Malformed(f"the body is not JSON: {text_file.describe_json_error(error)}") from None
     except (ValueError, RecursionError) as error:
         raise Malformed(f"the body cannot be read: {str(error)[:120]}") from None
     if not isinstance(document, dict):
@@ -73,7 +73,7 @@ def get_text(document: Mapping[str, Any], *names: str, max_chars: int | None = N
         value = document.get(name)
         if isinstance(value, int | float) and not isinstance(value, bool):
             value = str(value)
-        if isinstance(value, str) and (cleaned := _check_length(name, clean(value), max_chars)):
+        if isinstance(value, str) and (cleaned := _check_length(name, sanitize_text(value), max_chars)):
             return cleaned
     return ""
 
@@ -97,7 +97,7 @@ def get_text_list(
     name = next((name for name in names if isinstance(document.get(name), list | str)), "")
     value = document.get(name, [])
     parts = value.replace("\n", ",").split(",") if isinstance(value, str) else value
-    cleaned = (_check_length(name, clean(each), max_chars) for each in parts if isinstance(each, str))
+    cleaned = (_check_length(name, sanitize_text(each), max_chars) for each in parts if isinstance(each, str))
     distinct = tuple(dict.fromkeys(each for each in cleaned if each))
     if max_count is not None and len(distinct) > max_count:
         raise Malformed(f"{name}: {len(distinct)} are listed; at most {max_count} can be kept")
@@ -182,14 +182,14 @@ def derive_project_id(value: str) -> str:
     if not plain:
         raise Malformed("the request names no project")
     slug = "".join(each if each.isascii() and (each.isalnum() or each in "._-") else "-" for each in plain)
-    tag = digest_hex("legacy", value.encode())[:TAG_DIGITS]
+    tag = compute_hex_digest("legacy", value.encode())[:TAG_DIGITS]
     head = slug.strip("-._")[: limits.PROJECT_ID_CHARS_MAX - TAG_DIGITS - 1] or "project"
     return proposal.project_id(f"{head}-{tag}")
 
 
 def strip_joiners(value: str) -> str:
     """Remove zero-width joiners from a name. Texts keep them, but ids have always been derived without them."""
-    return value.translate(dict.fromkeys(map(ord, JOINERS)))
+    return value.translate(dict.fromkeys(map(ord, ZERO_WIDTH_JOINERS)))
 
 
 def artifact_hash(reference: str) -> str:

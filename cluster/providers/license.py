@@ -15,13 +15,13 @@ from pathlib import Path
 import structlog
 
 from cluster.providers.provider import Leadership, describe_fact_refusal
-from cluster.security.renewal import DAY_SECONDS, WARNING_DAYS
+from cluster.security.renewal import DAY_SECONDS, EXPIRY_WARNING_DAYS
 from swoosh import facts, principal, signing
 from swoosh import text as text_file
 from swoosh.canonical import parse
 from swoosh.errors import Malformed
-from swoosh.facts import Fact
-from swoosh.proposal import to_sent
+from swoosh.facts import SubmittedFact
+from swoosh.proposal import encode_for_log
 
 POLL_SECONDS = 2.0
 LIFE_MS = 3_600_000
@@ -67,9 +67,9 @@ class LicenseFile:
         if (problem := describe_fact_refusal("license", answer)) is not None:
             raise Malformed(problem)
         days = left_ms // (DAY_SECONDS * 1000)
-        return f"the license ends in {days} days: swoosh license new" if days <= WARNING_DAYS else None
+        return f"the license ends in {days} days: swoosh license new" if days <= EXPIRY_WARNING_DAYS else None
 
-    def _read_license(self, leadership: Leadership) -> Fact:
+    def _read_license(self, leadership: Leadership) -> SubmittedFact:
         """Read the license file, verify its signature, and return the fact in it.
 
         Raises:
@@ -78,17 +78,17 @@ class LicenseFile:
         """
         registry = leadership.registry
         try:
-            document = parse(text_file.decode(self._path.read_bytes()).encode(), "license file")
+            document = parse(text_file.decode_text_file(self._path.read_bytes()).encode(), "license file")
         except ValueError as error:
             raise Malformed(str(error)) from None
-        fact = facts.decode(to_sent(document))
+        fact = facts.decode_fact(encode_for_log(document))
         signer = principal.normalise(fact.provider)
-        identity, key = registry.identity(signer), principal.key_of(signer)
+        identity, key = registry.identity(signer), principal.parse_public_key(signer)
         if fact.kind != "license" or fact.subject != registry.cluster_id:
             raise Malformed(f"it is a {fact.kind} fact about {fact.subject}, not this cluster's license")
         if identity is None or key is None or ROLES.isdisjoint(identity.roles):
             raise Malformed(f"{signer} is not a provider of licenses here")
-        preimage = signing.fact_preimage(document, registry.cluster_id)
+        preimage = signing.build_fact_preimage(document, registry.cluster_id)
         if not signing.verify(key, preimage, fact.signature or ""):
             raise Malformed("its signature does not verify")
         return fact

@@ -19,21 +19,21 @@ import msgspec
 import structlog
 from msgspec import field
 
-from cluster.network.outbound import Blocked, Outside, Unreachable
+from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError
 from cluster.providers import lenient
 from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer, probe
 from cluster.providers.provider import Leadership, Provider, describe_fact_refusal
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
-from cluster.runtime.section import AtLeastOne, SealedFile, Section
+from cluster.runtime.section import ConfigSection, PositiveInt, SealedFile
 from swoosh import limits, windows
-from swoosh.facts import Known, Tool
+from swoosh.facts import StoredFact, Tool
 from swoosh.outcome import FactAccepted
 
 PAUSE_SECONDS_MIN = 1.0
 _log = structlog.get_logger(__name__)
 
 
-class McpServerSettings(Section, frozen=True):
+class McpServerSettings(ConfigSection, frozen=True):
     """One tool server. Replace `*` with a name of your choice."""
 
     url: str
@@ -45,9 +45,9 @@ class McpServerSettings(Section, frozen=True):
 class McpSettings(SystemSettings, frozen=True):
     """The MCP tool servers whose health and versions the leader probes."""
 
-    interval_ms: AtLeastOne = 5_000
+    interval_ms: PositiveInt = 5_000
     """Time between two probes of a tool server."""
-    timeout_ms: AtLeastOne = 5_000
+    timeout_ms: PositiveInt = 5_000
     """Longest time one probe may take."""
     servers: dict[str, McpServerSettings] = field(default_factory=dict)
 
@@ -74,7 +74,7 @@ class McpSettings(SystemSettings, frozen=True):
 class ToolProbe:
     """The provider that probes one MCP tool server regularly and records the result as a fact."""
 
-    def __init__(self, server: ToolServer, outside: Outside, *, delay: float = 0.0) -> None:
+    def __init__(self, server: ToolServer, outside: OutboundGateway, *, delay: float = 0.0) -> None:
         """Create the provider. It waits ``delay`` seconds before its first probe."""
         self.name = f"mcp:{server.name}"
         self.problem: str | None = None
@@ -97,10 +97,10 @@ class ToolProbe:
         """Probe the server once, and return the body of its fact. Return None if the request was not permitted."""
         try:
             server_info = await probe(self._server, self._outside, leadership.clock)
-        except Blocked as error:
+        except OutboundBlocked as error:
             self._server_info, self.problem = None, str(error)
             return None
-        except (Unreachable, McpProtocolError) as error:
+        except (UnreachableError, McpProtocolError) as error:
             self._server_info = None
             return _build_unreachable_tool(str(error))
         if server_info != self._server_info:
@@ -139,7 +139,7 @@ def _is_recorded_and_fresh(leadership: Leadership, name: str, reachable: Tool) -
     return now_ms < min(recorded.expires_at, recorded.observed_at + limit_ms)
 
 
-def _needs_recording(recorded: Known | None, body: dict[str, Any], now_ms: int, life_ms: int) -> bool:
+def _needs_recording(recorded: StoredFact | None, body: dict[str, Any], now_ms: int, life_ms: int) -> bool:
     """Return whether a probe's result must be recorded, because it has changed or the fact is due for renewal.
 
     If only the reason why a server is unreachable has changed, the result waits for the renewal.

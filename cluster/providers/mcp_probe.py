@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from cluster.network.outbound import Blocked, Call, Outside, Reply, Unreachable
+from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundGateway, Reply, UnreachableError
 from cluster.runtime.clock import Clock
 from swoosh import canonical, limits
 from swoosh.errors import Malformed
@@ -72,12 +72,12 @@ class McpProtocolError(Exception):
     """Raised when a server responds, but not as MCP requires. The message says what was wrong."""
 
 
-async def probe(server: ToolServer, outside: Outside, clock: Clock) -> ServerInfo:
+async def probe(server: ToolServer, outside: OutboundGateway, clock: Clock) -> ServerInfo:
     """Ask an MCP server for its name, its version and its tools.
 
     Raises:
-        Blocked: nothing may be sent to this server now.
-        Unreachable: the server did not respond.
+        OutboundBlocked: nothing may be sent to this server now.
+        UnreachableError: the server did not respond.
         McpProtocolError: the server responded, but not as MCP requires.
     """
     deadline = clock.monotonic() + server.timeout
@@ -89,7 +89,7 @@ async def probe(server: ToolServer, outside: Outside, clock: Clock) -> ServerInf
     try:
         identity = await legacy.initialize()
         server_info = identity._replace(tools_hash=await legacy.fetch_tools_hash())
-    except (Blocked, Unreachable, McpProtocolError):
+    except (OutboundBlocked, UnreachableError, McpProtocolError):
         await legacy.close()
         raise
     await legacy.close()
@@ -129,7 +129,7 @@ class _RpcResponse(NamedTuple):
 class _McpClient:
     """Sends requests to one MCP server under one deadline. Subclasses add what their protocol revision requires."""
 
-    def __init__(self, server: ToolServer, outside: Outside, clock: Clock, deadline: float) -> None:
+    def __init__(self, server: ToolServer, outside: OutboundGateway, clock: Clock, deadline: float) -> None:
         self._server, self._outside, self._clock, self._deadline = server, outside, clock, deadline
         self._request_id = self._received_bytes = 0
         self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
@@ -164,7 +164,9 @@ class _McpClient:
             raise McpProtocolError(f"its answers took more than {self._server.timeout:g} s")
         body = json.dumps(message).encode()
         reply = await self._outside.request(
-            Call("mcp", "POST", self._server.url, body=body, headers=dict(headers), timeout=left, complete=complete)
+            OutboundCall(
+                "mcp", "POST", self._server.url, body=body, headers=dict(headers), timeout=left, complete=complete
+            )
         )
         self._received_bytes += len(reply.body)
         if self._received_bytes > BYTES_MAX:
@@ -233,8 +235,8 @@ class _HandshakeClient(_McpClient):
         """End the session, if there is one. The server may refuse that."""
         if "Mcp-Session-Id" not in self.headers:
             return
-        call = Call("mcp", "DELETE", self._server.url, headers=self.headers, timeout=CLOSE_SECONDS)
-        with suppress(Blocked, Unreachable):  # the server will end the session by itself
+        call = OutboundCall("mcp", "DELETE", self._server.url, headers=self.headers, timeout=CLOSE_SECONDS)
+        with suppress(OutboundBlocked, UnreachableError):  # the server will end the session by itself
             await self._outside.request(call)
 
 

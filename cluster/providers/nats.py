@@ -28,10 +28,10 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
-from cluster.network.outbound import Unreachable, address_of
+from cluster.network.outbound import UnreachableError, extract_host_and_port
 from cluster.providers.broker import BrokerAccess, BrokerConnection, OnMessage
-from cluster.runtime.clock import SystemClock, done_by
-from cluster.security.tls import load_key
+from cluster.runtime.clock import SystemClock, wait_until_deadline
+from cluster.security.tls import load_certificate_and_key
 
 STEP_SECONDS = 2
 """How long each step of connecting may take: address, greeting, encryption, login, subscriptions."""
@@ -58,7 +58,7 @@ class Nats:
         """
         try:
             return await self._connect(url, subjects, on_message, as_token=False)
-        except Unreachable as error:
+        except UnreachableError as error:
             if "authorization violation" not in str(error).lower() or not _is_ambiguous_login(self._access.login):
                 raise
         return await self._connect(url, subjects, on_message, as_token=True)
@@ -69,7 +69,7 @@ class Nats:
         try:
             connection = _NatsConnection(url, self._access, as_token=as_token)
         except (OSError, ValueError) as error:
-            raise Unreachable(f"backbeat at {address_of(url)}: {error}"[:300]) from None
+            raise UnreachableError(f"backbeat at {extract_host_and_port(url)}: {error}"[:300]) from None
         opening = asyncio.ensure_future(connection.open(subjects, on_message))
         try:
             await asyncio.wait([opening])
@@ -77,7 +77,7 @@ class Nats:
         except (Error, OSError, ValueError, TimeoutError) as error:
             reason = connection.describe_error(error)
             await connection.close()
-            raise Unreachable(reason) from None
+            raise UnreachableError(reason) from None
         except asyncio.CancelledError:
             await _cancel_until_done(opening)
             await connection.close()
@@ -109,7 +109,7 @@ class _NatsConnection:
     def describe_error(self, error: Exception) -> str:
         """Describe a connection error. Prefer the first cause that nats-py reported, if there is one."""
         cause = self._first_error or error
-        return f"backbeat at {address_of(self._url)}: {type(cause).__name__} {cause}"[:300]
+        return f"backbeat at {extract_host_and_port(self._url)}: {type(cause).__name__} {cause}"[:300]
 
     async def open(self, subjects: Sequence[str], on_message: OnMessage) -> None:
         async def deliver(message: Msg) -> None:
@@ -138,13 +138,13 @@ class _NatsConnection:
         try:
             await self._client.publish(subject, data, headers=dict(headers))
         except (Error, OSError) as error:
-            raise Unreachable(self.describe_error(error)) from None
+            raise UnreachableError(self.describe_error(error)) from None
 
     async def close(self) -> None:
         """Close the connection, but wait only a short time: nats-py never finishes closing one whose encryption
         failed."""
         clock, closing = SystemClock(), asyncio.ensure_future(self._client.close())
-        await done_by(clock, clock.monotonic() + CLOSE_SECONDS, closing)
+        await wait_until_deadline(clock, clock.monotonic() + CLOSE_SECONDS, closing)
         await _cancel_until_done(closing)
 
     async def _remember_error(self, error: Exception) -> None:
@@ -223,5 +223,5 @@ def _make_nonce_signer(key: Ed25519PrivateKey) -> Any:
 def _create_tls_context(access: BrokerAccess) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=access.authorities or None)
     if access.certificate:
-        load_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())
+        load_certificate_and_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())
     return context

@@ -30,13 +30,13 @@ import structlog
 
 from cluster.network.license_gate import LicenseGate
 from cluster.providers.provider import Leadership
-from cluster.runtime.clock import Bell
-from cluster.runtime.exits import Redact
+from cluster.runtime.clock import WakeupSignal
+from cluster.runtime.exits import Redactor
 from cluster.storage.store import Store
-from swoosh.entry import DeliveredItem, PassedOverItem
-from swoosh.errors import Corrupt
+from swoosh.entry import OutboxDeliveredItem, OutboxSkippedItem
+from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
-from swoosh.outcome import Unavailable, unknown
+from swoosh.outcome import Unavailable, build_unknown_outcome
 from swoosh.proposal import CLUSTER
 
 ROUND_RECORDS = 64
@@ -83,7 +83,7 @@ class RecordSource(ABC):
     field_names: tuple[str, ...]
     text_fields: tuple[str, ...]
 
-    def __init__(self, store: Store, redact: Redact) -> None:
+    def __init__(self, store: Store, redact: Redactor) -> None:
         self.store, self._redact = store, redact
 
     @abstractmethod
@@ -113,7 +113,7 @@ class RecordSource(ABC):
         """
         document, wal = msgspec.json.decode(data), self.store.record(project, seq)
         if wal is None:
-            raise Corrupt(f"{project} seq {seq}: there is a record to deliver, but no WAL record")
+            raise CorruptDataError(f"{project} seq {seq}: there is a record to deliver, but no WAL record")
         redacted, paths = self._redact({name: document[name] for name in self.text_fields})
         document |= redacted
         stamp_us = msgspec.json.decode(wal, type=_WalTimestamp).timestamp
@@ -200,7 +200,7 @@ class Outbox:
         self._committed_at = float("-inf")
         self._pause = _RetryPause()
         self._problem: str | None = None
-        self._bell = Bell()
+        self._bell = WakeupSignal()
         self.delivered = self.failed = 0
         """The number of records delivered, and of failed attempts, since this node started."""
 
@@ -271,7 +271,7 @@ class Outbox:
             ):
                 self._update_backlog(removal.project)  # by an erasure, or by a leader that had no such sink
         if self._leadership is not None and self._pause.until <= self._leadership.clock.monotonic():
-            self._bell.ring()
+            self._bell.wake()
 
     def _last_delivered_seq(self, project: str) -> int:
         committed = max(self._store.delivered_seq(self.name, project), self._store.first_seq(project) - 1)
@@ -308,7 +308,7 @@ class Outbox:
         for project in {record.project: None for record in result.delivered}:
             self._update_backlog(project)
         for project, undelivered in result.undelivered.items():
-            if undelivered.why is HoldReason.BLOCKED and gate.closed(licensed_project(project)) is None:
+            if undelivered.why is HoldReason.BLOCKED and gate.get_block_reason(licensed_project(project)) is None:
                 problem = undelivered.reason  # a cause outside this project, such as the circuit breaker
             else:
                 self._pause_project(project, undelivered, now)
@@ -358,7 +358,7 @@ class Outbox:
 
     async def _commit_progress(self, leadership: Leadership) -> None:
         progress = dict(self._uncommitted)
-        committed = await leadership.commit_note(DeliveredItem(self.name, tuple(progress.items())))
+        committed = await leadership.commit_note(OutboxDeliveredItem(self.name, tuple(progress.items())))
         self._committed_at = leadership.clock.monotonic()
         if committed:  # committed means applied here too, so the store has it
             self._uncommitted, self._uncommitted_records = {}, 0
@@ -369,7 +369,7 @@ class Outbox:
         """Wait until a record is added, a retry is due, or the progress must be committed."""
         retry_times = [max(backlog.pause.until, self._pause.until) for backlog in self._backlogs.values()]
         deadline = min([*retry_times, self._commit_due_at(), leadership.clock.monotonic() + IDLE_SECONDS])
-        await self._bell.rest(leadership.clock, deadline - leadership.clock.monotonic())
+        await self._bell.wait_for_wakeup(leadership.clock, deadline - leadership.clock.monotonic())
 
     # --- for operators ------------------------------------------------------------------------------------------------
 
@@ -418,7 +418,7 @@ class Outbox:
         self._pause.reset()
         for backlog in self._backlogs.values():
             backlog.pause.reset()
-        self._bell.ring()
+        self._bell.wake()
 
     async def pass_over(self, project: str, seq: int, by: str) -> str | Unavailable | None:
         """Skip a record that the sink refuses.
@@ -437,11 +437,11 @@ class Outbox:
         if backlog.undelivered.seq != seq:
             return f"of {project} it refuses record {backlog.undelivered.seq}, not {seq}"
         if not await self._leadership.commit_note(
-            PassedOverItem(self.name, project, seq, by, backlog.undelivered.reason)
+            OutboxSkippedItem(self.name, project, seq, by, backlog.undelivered.reason)
         ):
-            return unknown("leadership was lost; the record may or may not have been passed over")
+            return build_unknown_outcome("leadership was lost; the record may or may not have been passed over")
         self._update_backlog(project)
-        self._bell.ring()
+        self._bell.wake()
         return None
 
 

@@ -23,16 +23,16 @@ from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, hlc, log_time, parts, signing
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.entry import FactItem, Item, Note, ProposalItem
-from swoosh.facts import Known
-from swoosh.hashing import GENESIS
-from swoosh.hlc import HLC, ZERO
+from swoosh.facts import StoredFact
+from swoosh.hashing import GENESIS_STATE_HASH
+from swoosh.hlc import HLC, ZERO_HLC
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Answer, Code, Refused
-from swoosh.proposal import inputs_hash, to_sent
-from swoosh.quorum import Vote
-from swoosh.regions.council import Poll
+from swoosh.proposal import encode_for_log, inputs_hash
+from swoosh.quorum import SubmittedVote
+from swoosh.regions.council import CouncilPoll
 from swoosh.state import Project
 
 SUBMIT_SECONDS = 5.0
@@ -81,14 +81,14 @@ class NodeSigner:
         return self._key.principal
 
     @property
-    def registry(self) -> Registry:
+    def registry(self) -> SharedRegistry:
         """The identities, settings and facts that are applied on this node."""
         return self.machine.registry
 
     @property
     def now_ms(self) -> int:
         """The timestamp that a log entry would get now, in milliseconds."""
-        return log_time.now_us(self.machine, self.clock.wall_us()) // 1000
+        return log_time.compute_entry_time_us(self.machine, self.clock.wall_us()) // 1000
 
     def set_key(self, key: NodeKey) -> None:
         """Sign with another key from now on."""
@@ -107,7 +107,7 @@ class NodeSigner:
 
         The options are those of `sign_proposal_document`.
         """
-        return ProposalItem(to_sent(self.sign_proposal_document(project, transition, inputs, **options)))
+        return ProposalItem(encode_for_log(self.sign_proposal_document(project, transition, inputs, **options)))
 
     def sign_proposal_document(
         self,
@@ -117,7 +117,7 @@ class NodeSigner:
         *,
         key: str,
         window_id: str = "",
-        after: HLC = ZERO,
+        after: HLC = ZERO_HLC,
         behalf: str | None = None,
         in_log_time: bool = False,
     ) -> dict[str, Any]:
@@ -130,7 +130,7 @@ class NodeSigner:
             in_log_time: use the time of the newest log entry, because this node's clock is ahead of the cluster's.
         """
         now_us = self.machine.position.stamp_us if in_log_time else self.clock.wall_us()
-        now = hlc.merge(now_us // 1000, HLC.parse(project.regions.hlc_last.hlc), after)
+        now = hlc.compute_next_hlc(now_us // 1000, HLC.parse(project.regions.hlc_last.hlc), after)
         document = {
             "current_state_hash": self._choose_state_hash(project, transition, inputs),
             "transition": transition,
@@ -154,17 +154,17 @@ class NodeSigner:
         statechart has no parts. A transition whose guards check everything uses `GENESIS` instead of the hash of a
         whole region, because any other step in that region would make the proposal stale.
         """
-        shape = self.machine.chart.of(project.id).resolve(transition)
+        shape = self.machine.chart.get_statechart(project.id).find_transition(transition)
         if shape is not None and shape.unseen and shape.entry is None:
-            return GENESIS
-        part = None if shape is None else parts.concerned(self.machine.chart, shape, project, inputs)
+            return GENESIS_STATE_HASH
+        part = None if shape is None else parts.find_affected_part(self.machine.chart, shape, project, inputs)
         return project.state_hash if part is None else part.hash
 
-    def sign_vote(self, poll: Poll) -> Vote:
+    def sign_vote(self, poll: CouncilPoll) -> SubmittedVote:
         """Sign the node's vote for the poll's motion, election and member set."""
         ballot = (self.machine.cluster_id, poll.project, poll.election, poll.member_set_hash, poll.motion)
         signature = signing.sign(self._key.private, signing.vote_preimage(*ballot))
-        return Vote(*ballot, self.principal, signature)
+        return SubmittedVote(*ballot, self.principal, signature)
 
     def sign_fact(self, kind: str, subject: str, body: dict[str, Any], *, lives_ms: int) -> FactItem:
         """Sign a fact, after redacting the secrets that the policy recognises.
@@ -187,8 +187,8 @@ class NodeSigner:
             "provider": self._key.principal,
             **self.extra_fact_fields,
         }
-        preimage = signing.fact_preimage(document, self.machine.cluster_id)
-        return FactItem(to_sent({**document, "signature": signing.sign(self._key.private, preimage)}))
+        preimage = signing.build_fact_preimage(document, self.machine.cluster_id)
+        return FactItem(encode_for_log({**document, "signature": signing.sign(self._key.private, preimage)}))
 
 
 class ProposalRetry:
@@ -266,6 +266,6 @@ def describe_fact_refusal(kind: str, answer: Answer | None) -> str | None:
     return f"the cluster refuses the {kind} fact: {'; '.join(answer.reasons)}" if isinstance(answer, Refused) else None
 
 
-def is_due_for_renewal(fact: Known, now_ms: int) -> bool:
+def is_due_for_renewal(fact: StoredFact, now_ms: int) -> bool:
     """Return whether two thirds of a fact's lifetime are over, so that it should be renewed."""
     return now_ms >= fact.observed_at + (fact.expires_at - fact.observed_at) * 2 // 3

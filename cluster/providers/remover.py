@@ -29,7 +29,7 @@ from swoosh.entry import ProposalItem
 from swoosh.hlc import HLC
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
-from swoosh.proposal import CLUSTER, STEWARD_KEY, to_sent
+from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
 from swoosh.regions.board.removal import removable
 from swoosh.settings import DAY_MS
 from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
@@ -134,9 +134,9 @@ class Remover:
         This reads only one row of the store, because `_get_project` would keep the whole project in memory.
         """
         regions = ProjectRegions(retention=self._store.retention(project_id))
-        if retention.erasure_of(regions):
+        if retention.get_last_erasure(regions):
             return retention.KEEP_EVERYTHING
-        return retention.policy_of(leadership.registry.cluster, regions)
+        return retention.get_retention_policy(leadership.registry.cluster, regions)
 
     async def _remove_expired(self, leadership: Leadership, project_id: str) -> None:
         policy, next_check = self._read_policy(leadership, project_id), self._next_checks.get(project_id)
@@ -172,9 +172,9 @@ class Remover:
         """
         first = self._store.first_seq(project_id)
         enough = self._store.record(project_id, first + STEP_RECORDS - 1)
-        if enough is not None and _stamp_ms(wal.decode(enough)) <= before_ms:
+        if enough is not None and _stamp_ms(wal.decode_wal_record(enough)) <= before_ms:
             return True
-        records = map(wal.decode, self._store.wal(project_id, first, STEP_RECORDS))
+        records = map(wal.decode_wal_record, self._store.wal(project_id, first, STEP_RECORDS))
         overdue = takewhile(lambda record: _stamp_ms(record) <= overdue_ms, records)
         return any(record.transition_name != RECORDS_REMOVED for record in overdue)
 
@@ -304,7 +304,7 @@ async def _propose_removal(
         sent = leadership.sign_proposal_document(
             project, transition, inputs, key=key, after=latest, in_log_time=retry.in_log_time
         )
-        return (await leadership.submit([ProposalItem(to_sent(sent))]))[0]
+        return (await leadership.submit([ProposalItem(encode_for_log(sent))]))[0]
 
     answer = await send()
     if retry.should_retry(answer):

@@ -15,7 +15,7 @@ from msgspec import Meta
 
 from swoosh import limits
 from swoosh import text as text_file
-from swoosh.chart import strict_yaml
+from swoosh.chart import parse_strict_yaml
 from swoosh.errors import ChartError, Malformed
 from swoosh.inputs import check_names
 from swoosh.state import ProjectRegions
@@ -106,7 +106,7 @@ def parse_profiles(content: bytes) -> Mapping[str, RoleProfile]:
         Malformed: the content is not YAML, or has the wrong form; the message names every invalid role.
     """
     try:
-        document = strict_yaml(text_file.decode(content), "the YAML")
+        document = parse_strict_yaml(text_file.decode_text_file(content), "the YAML")
     except (ValueError, ChartError) as error:
         raise Malformed(str(error)) from None
     if not isinstance(document, dict) or list(document) != ["roles"]:

@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from msgspec import field
 
-from cluster.network.outbound import Blocked, Call, Outside, Reply, Unreachable
+from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundGateway, Reply, UnreachableError
 from cluster.providers.outbox import (
     DeliveryResult,
     HoldReason,
@@ -27,7 +27,7 @@ from cluster.providers.outbox import (
 )
 from cluster.providers.system import ProviderContext, SystemSettings, is_http_url
 from cluster.providers.templates import RecordTemplate
-from cluster.runtime.section import NamedFile, NotNegative, SealedFile
+from cluster.runtime.section import NamedFile, NonNegativeInt, SealedFile
 from cluster.storage.append_file import LineAppender
 
 IN_FLIGHT = 8
@@ -78,7 +78,7 @@ class HttpSink:
     def __init__(
         self,
         system: str,
-        outside: Outside,
+        outside: OutboundGateway,
         template: RecordTemplate,
         *,
         url: str,
@@ -112,10 +112,10 @@ class HttpSink:
     async def _send_record(self, record: OutgoingRecord, result: DeliveryResult) -> None:
         try:
             reply = await self._outside.request(self._build_request(record))
-        except Blocked as error:
+        except OutboundBlocked as error:
             result.undelivered[record.project] = UndeliveredRecord(record.seq, HoldReason.BLOCKED, str(error))
             return
-        except Unreachable as error:
+        except UnreachableError as error:
             result.problem = str(error)
             return
         status = reply.status
@@ -127,8 +127,8 @@ class HttpSink:
         else:
             result.problem = f"{self.location} answered {summary}"
 
-    def _build_request(self, record: OutgoingRecord) -> Call:
-        return Call(
+    def _build_request(self, record: OutgoingRecord) -> OutboundCall:
+        return OutboundCall(
             system=self._system,
             method=self._method,
             url=self.location.replace("{project}", quote(record.project)).replace("{id}", quote(record.id)),
@@ -144,7 +144,7 @@ class SinkSettings(SystemSettings, frozen=True):
 
     path: NamedFile = ""
     """File that records are appended to, one JSON object per line."""
-    path_mib: NotNegative = 1_024
+    path_mib: NonNegativeInt = 1_024
     """Size in MiB at which the file is renamed to `PATH.1`, which replaces the previous one; 0 means never."""
     url: str = ""
     """URL that each record is sent to; `{project}` and `{id}` in it are filled in."""

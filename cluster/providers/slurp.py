@@ -35,7 +35,10 @@ class SubmissionRecordSource(RecordSource):
         return (submitted.project for _, submitted in applied.submissions)
 
     def build_links(self, document: dict[str, Any], seq: int) -> dict[str, list[str]]:
-        justified_by = [decision.address(document["decision"]), decision.ucxl_address(document["project"], seq)]
+        justified_by = [
+            decision.format_bubble_address(document["decision"]),
+            decision.format_ucxl_address(document["project"], seq),
+        ]
         return {"self": [document["ucxl_address"]], "decision": justified_by}
 
 

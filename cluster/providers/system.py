@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import NamedTuple, Protocol, TypeVar
 from urllib.parse import urlsplit
 
-from cluster.network.outbound import Outside
+from cluster.network.outbound import OutboundGateway
 from cluster.providers.provider import Provider
-from cluster.runtime.exits import Redact
+from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
-from cluster.runtime.section import Section
+from cluster.runtime.section import ConfigSection
 from cluster.storage.append_file import FileLines, LineAppender
 from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
@@ -33,7 +33,7 @@ class ConfigFileReader(Protocol):
         """The directory to which file names are relative."""
         ...
 
-    def secret(self, key: str, name: str) -> str:
+    def read_secret(self, key: str, name: str) -> str:
         """Return the decrypted content of the sealed file ``name``, which the configuration key ``key`` names."""
         ...
 
@@ -51,17 +51,17 @@ class ProviderContext(NamedTuple):
 
     node_id: str
     cluster_id: str
-    outside: Outside
+    outside: OutboundGateway
     entropy: Entropy
     store: Store
-    redact: Redact
+    redact: Redactor
     license: Path = Path()
     authorities: str = ""
     lines: Callable[[Path, int], LineAppender] = FileLines
     folder: OpenFolder = DiskFolder
 
 
-class SystemSettings(Section, frozen=True):
+class SystemSettings(ConfigSection, frozen=True):
     """The configuration table of an outside system. If the table is left out, the system is not used."""
 
     @property

@@ -11,7 +11,7 @@ import math
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import NamedTuple
 
-from cluster.network.outbound import Blocked, Unreachable
+from cluster.network.outbound import OutboundBlocked, UnreachableError
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 
@@ -96,9 +96,9 @@ class TaskPool:
         failures = 0 if last is None else last.failures
         try:
             pause, failures, failure = await job(), 0, None
-        except Blocked as error:  # nothing was sent, so trying again is cheap
+        except OutboundBlocked as error:  # nothing was sent, so trying again is cheap
             pause, failure = PAUSE_MIN_SECONDS, str(error)
-        except (ProviderTaskError, Unreachable) as error:
+        except (ProviderTaskError, UnreachableError) as error:
             pause, failure = min(PAUSE_MAX_SECONDS, PAUSE_MIN_SECONDS * 2**failures), str(error)
             failures = min(failures + 1, DOUBLINGS_MAX)
         jitter = 0.5 + 0.5 * self._entropy.random() if failure else 1.0

@@ -14,14 +14,21 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import asdict, replace
 
-from cluster.network.outbound import address_of
+from cluster.network.outbound import extract_host_and_port
 from cluster.providers import role_profiles
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.system import ConfigFileReader, is_http_url, parse_with_location
-from cluster.runtime.section import AtLeastOne, Live, NotNegative, SealedFile, Section, opened
+from cluster.runtime.section import (
+    ConfigSection,
+    Live,
+    NonNegativeInt,
+    PositiveInt,
+    SealedFile,
+    resolve_file_references,
+)
 from cluster.security import bearer_tokens
-from cluster.security.bearer_tokens import Access
-from swoosh.addresses import COMPONENT, Address
+from cluster.security.bearer_tokens import BearerAccessConfig
+from swoosh.addresses import COMPONENT_CHARS, Address
 from swoosh.inputs import is_printable
 from swoosh.state import ProjectRegions
 
@@ -30,7 +37,7 @@ PREFIX = "whoosh:"
 _HOST = frozenset(ascii_letters + digits + ".-_:")
 
 
-class WhooshTable(Section, frozen=True):
+class WhooshTable(ConfigSection, frozen=True):
     """The WHOOSH-compatible API: who may call it, and how agents are invited to councils."""
 
     anonymous: Live[tuple[str, ...]] = ()
@@ -49,7 +56,7 @@ class WhooshTable(Section, frozen=True):
     """Sealed file with the secret of Gitea's webhooks; `issues.gitea_secret` does the same."""
     origins: tuple[str, ...] = ()
     """Web origins (`https://host`) whose pages may call these routes."""
-    rate_per_minute: NotNegative = 100
+    rate_per_minute: NonNegativeInt = 100
     """Requests per minute from one caller at one address; 0 means unlimited."""
     agents: tuple[str, ...] = ()
     """Addresses (`host:port`, `*` as wildcard) where registered agents may be reached."""
@@ -57,11 +64,11 @@ class WhooshTable(Section, frozen=True):
     """Agents that get offers without registering: `host:port` (one agent for each address of the host) or a URL."""
     roles: Live[str] = ""
     """File that describes the roles of a council."""
-    formation_seconds: AtLeastOne = 1_800
+    formation_seconds: PositiveInt = 1_800
     """How long agents are asked to join a council, if the request does not say."""
-    rebroadcast_seconds: AtLeastOne = 30
+    rebroadcast_seconds: PositiveInt = 30
     """Time after which agents are asked again to join a council."""
-    agent_seconds: AtLeastOne = 900
+    agent_seconds: PositiveInt = 900
     """How long an agent counts as present after its last message."""
     legacy_url: str = ""
     """URL of the WHOOSH that this cluster is to replace."""
@@ -72,8 +79,8 @@ class WhooshTable(Section, frozen=True):
         if self.legacy_url and not is_http_url(self.legacy_url):
             yield "whoosh.legacy_url: expected http(s)://host[:port], without a password"
         for role in self.anonymous:
-            if role not in bearer_tokens.ROLES:
-                yield f"whoosh.anonymous: expected some of {', '.join(bearer_tokens.ROLES)}, got {role[:80]!r}"
+            if role not in bearer_tokens.WHOOSH_ROLES:
+                yield f"whoosh.anonymous: expected some of {', '.join(bearer_tokens.WHOOSH_ROLES)}, got {role[:80]!r}"
         if (self.issuer or self.audience) and not (self.jwks or self.jwt_secret):
             yield "whoosh: issuer and audience need jwks or jwt_secret; without a key, every JWT is refused"
         for origin in self.origins:
@@ -92,17 +99,20 @@ class WhooshTable(Section, frozen=True):
         Raises:
             Malformed: a file has invalid content; the message begins with the key that names the file.
         """
-        table = replace(opened(self, "whoosh", files.folder, files.secret), legacy_url=self.legacy_url.rstrip("/"))
-        tokens = parse_with_location(f"whoosh.tokens: {self.tokens}", bearer_tokens.service_tokens, table.tokens)
+        table = replace(
+            resolve_file_references(self, "whoosh", files.folder, files.read_secret),
+            legacy_url=self.legacy_url.rstrip("/"),
+        )
+        tokens = parse_with_location(f"whoosh.tokens: {self.tokens}", bearer_tokens.parse_service_tokens, table.tokens)
         keys: tuple[bearer_tokens.JwtKey, ...] = ()
         if self.jwks:
             keys += parse_with_location(
-                f"whoosh.jwks: {self.jwks}", bearer_tokens.key_set, files.read("whoosh.jwks", self.jwks)
+                f"whoosh.jwks: {self.jwks}", bearer_tokens.parse_key_set, files.read("whoosh.jwks", self.jwks)
             )
         if self.jwt_secret:
             keys += (
                 parse_with_location(
-                    f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.shared_secret, table.jwt_secret
+                    f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.build_shared_secret_key, table.jwt_secret
                 ),
             )
         profiles: Mapping[str, RoleProfile] = {}
@@ -110,15 +120,15 @@ class WhooshTable(Section, frozen=True):
             profiles = parse_with_location(
                 f"whoosh.roles: {self.roles}", role_profiles.parse_profiles, files.read("whoosh.roles", self.roles)
             )
-        provider = bearer_tokens.Provider(keys, self.issuer, self.audience)
-        access = Access(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
+        provider = bearer_tokens.JwtProvider(keys, self.issuer, self.audience)
+        access = BearerAccessConfig(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
         return WhooshSettings(**asdict(table), access=access, profiles=profiles)
 
 
 class WhooshSettings(WhooshTable, frozen=True):
     """The `[whoosh]` table with its sealed files opened, and with the tokens, keys and roles parsed from its files."""
 
-    access: Access = Access()
+    access: BearerAccessConfig = BearerAccessConfig()
     """Which callers are accepted."""
     profiles: Mapping[str, RoleProfile] = MappingProxyType({})
     """The roles that this node can describe, by name."""
@@ -142,7 +152,7 @@ def parse_base_url(endpoint: str) -> str | None:
     has_more = "@" in parts.netloc or parts.query or parts.fragment
     if parts.scheme not in ("http", "https") or not is_plain or has_more:
         return None
-    return f"{parts.scheme}://{address_of(endpoint)}{parts.path.rstrip('/')}"
+    return f"{parts.scheme}://{extract_host_and_port(endpoint)}{parts.path.rstrip('/')}"
 
 
 def project_name(project_id: str, regions: ProjectRegions) -> str:
@@ -158,7 +168,7 @@ def council_address(project_id: str, agent_id: str = "any", role: str = "any", t
 
 
 def _sanitize_component(text: str) -> str:
-    return "".join(each if each in COMPONENT else "-" for each in text)
+    return "".join(each if each in COMPONENT_CHARS else "-" for each in text)
 
 
 def _is_host_and_port(text: str) -> bool:

@@ -56,7 +56,7 @@ from cluster.raft.store_identities import DOCUMENT, PeerStores
 from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import Hello, RaftMessage
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import Entropy
 
@@ -137,7 +137,7 @@ class Raft:
         self._last_role: tuple[Role, int, str | None] = (Role.FOLLOWER, journal.getCurrentTerm(), None)
         if not journal.continues_from(applied):
             log = (journal.first_index, journal.last_index)
-            exits.fatal(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
+            exits.exit_fatally(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
         journal.on_written = self._on_written
         self._queue = make_queue(self)
         self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
@@ -150,7 +150,7 @@ class Raft:
         """Messages for which a peer lost its link, by type."""
         self._proposals: dict[int, ProposalCallback] = {}
         self._ids = itertools.count(1)
-        self._timer: Handle | None = None
+        self._timer: TimerHandle | None = None
         self._timer_at, self._is_tick_requested, self._is_running = 0.0, False, False
         self._probed_at = self._witnessed_at = clock.monotonic()
 
@@ -253,7 +253,7 @@ class Raft:
         try:
             return self._machine.apply(index, term, payload)
         except Exception as error:
-            exits.unforeseen("unexpected exception in the state machine", error, index=index)
+            exits.exit_on_unhandled_error("unexpected exception in the state machine", error, index=index)
 
     # --- ticks --------------------------------------------------------------------------------------------------------
 
@@ -268,7 +268,7 @@ class Raft:
         try:
             self._on_written()  # the writer's signal can get lost between two writes
         except Exception as error:
-            exits.unforeseen("unexpected exception in Raft's timer", error)
+            exits.exit_on_unhandled_error("unexpected exception in Raft's timer", error)
         self._tick()
 
     def _set_timer(self) -> None:
@@ -296,7 +296,7 @@ class Raft:
             elif stalled < self._timing.election_min:
                 self._core.send_empty_heartbeats()
         except Exception as error:
-            exits.unforeseen("unexpected exception in a tick of Raft", error)
+            exits.exit_on_unhandled_error("unexpected exception in a tick of Raft", error)
         self._set_timer()
 
     def _run_periodic_tasks(self) -> None:
@@ -330,7 +330,7 @@ class Raft:
             for peer, message in waiting:
                 self.on_message(peer, message)
         except Exception as error:
-            exits.unforeseen("unexpected exception in handling a message that waited for the disk", error)
+            exits.exit_on_unhandled_error("unexpected exception in handling a message that waited for the disk", error)
         self._tick()
 
     def _advance_core(self) -> None:
@@ -628,7 +628,7 @@ class Raft:
     def _check_own_store_accepted(self, incarnation: str) -> None:
         if incarnation != self._journal.incarnation.hex():
             if not self._journal.rejoining:
-                exits.fatal(
+                exits.exit_fatally(
                     ExitCode.MISCONFIGURED, "another store was accepted in place of this one", other=incarnation
                 )
         elif self._journal.rejoining:

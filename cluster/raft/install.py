@@ -26,18 +26,18 @@ from typing import Any
 import structlog
 from msgspec.msgpack import Decoder
 
-from cluster.network.outbound import Unreachable
-from cluster.network.peer_calls import PeerCall, Peers
+from cluster.network.outbound import UnreachableError
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
-from cluster.runtime.clock import Bell, Clock, within
+from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
 from cluster.storage import layout
 from cluster.storage.kv import Family
 from cluster.storage.snapshot_install import SnapshotInbox, SnapshotOffer
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import Witness
-from swoosh.errors import Corrupt
-from swoosh.snapshot import Manifest
+from swoosh.errors import CorruptDataError
+from swoosh.snapshot import SnapshotManifest
 
 ASK_SECONDS = 5.0
 OFFER_SECONDS = 120.0
@@ -56,7 +56,9 @@ _log = structlog.get_logger(__name__)
 Piece = tuple[int, str, int, int]
 """Index of the snapshot, name of the file, offset, number of bytes."""
 
-NEWEST = PeerCall[None, Manifest | None]("/peer/snapshots/newest", Decoder(None), Decoder(Manifest | None))
+NEWEST = PeerCall[None, SnapshotManifest | None](
+    "/peer/snapshots/newest", Decoder(None), Decoder(SnapshotManifest | None)
+)
 """The newest snapshot of a member."""
 OFFER = PeerCall[int, SnapshotOffer | None]("/peer/snapshots/offer", Decoder(int), Decoder(SnapshotOffer | None))
 """Borrows a member's snapshot. None if it is gone, or lent to another."""
@@ -81,7 +83,7 @@ class SnapshotInstaller:
         self,
         others: Sequence[str],
         inbox: SnapshotInbox,
-        peers: Peers,
+        peers: PeerConnections,
         clock: Clock,
         *,
         bytes_per_second: int = BYTES_PER_SECOND,
@@ -91,7 +93,7 @@ class SnapshotInstaller:
         self._inbox, self._peers, self._clock = inbox, peers, clock
         self._bytes_per_second = bytes_per_second
         self._wanted: tuple[str, int] | None = None
-        self._requested = Bell()
+        self._requested = WakeupSignal()
         self._discarded = asyncio.Event()
         """Clear while somebody waits for `discard_partial`."""
         self._discarded.set()
@@ -104,13 +106,13 @@ class SnapshotInstaller:
         if self.progress is not None:
             return self.progress.index
         self._wanted = (leader, min_index)
-        self._requested.ring()
+        self._requested.wake()
         return None
 
     async def discard_partial(self) -> None:
         """Remove a snapshot that is partly fetched. An install in progress ends first."""
         self._discarded.clear()
-        self._requested.ring()
+        self._requested.wake()
         await self._discarded.wait()
 
     async def run(self, applied: Callable[[], int]) -> None:
@@ -125,12 +127,12 @@ class SnapshotInstaller:
                 await self._inbox.discard()
                 self._discarded.set()
             self._wanted = None  # the leader asks again if it is still needed
-            await self._requested.rest(self._clock, RECHECK_SECONDS)
+            await self._requested.wait_for_wakeup(self._clock, RECHECK_SECONDS)
             if self._wanted is None:
                 continue
             try:
                 await self.install(*self._wanted, applied)
-            except (Unreachable, TimeoutError, Corrupt) as error:
+            except (UnreachableError, TimeoutError, CorruptDataError) as error:
                 _log.warning("no snapshot was installed", reason=str(error))
             finally:
                 self.progress = None
@@ -143,7 +145,7 @@ class SnapshotInstaller:
         while True:
             try:
                 await self.install("", min_index, lambda: 0)
-            except (Unreachable, TimeoutError, Corrupt) as error:
+            except (UnreachableError, TimeoutError, CorruptDataError) as error:
                 _log.warning("no snapshot was installed", reason=str(error))
                 await self._clock.sleep(RETRY_SECONDS)
 
@@ -151,8 +153,8 @@ class SnapshotInstaller:
         """Fetch a snapshot, check it, mark it as complete, and restart.
 
         Raises:
-            Unreachable, TimeoutError: no peer offers such a snapshot now, or the donor stopped answering.
-            Corrupt: the files differ from the offer.
+            UnreachableError, TimeoutError: no peer offers such a snapshot now, or the donor stopped answering.
+            CorruptDataError: the files differ from the offer.
         """
         offer = await self._choose_offer(leader, min_index)
         index = offer.manifest.last_applied_index
@@ -163,8 +165,8 @@ class SnapshotInstaller:
             await self._download_files(offer)
             problem = await self._inbox.verify(offer)
             if problem is not None:
-                raise Corrupt(f"the snapshot at {index} from {offer.donor}: {problem}")
-        except Corrupt:
+                raise CorruptDataError(f"the snapshot at {index} from {offer.donor}: {problem}")
+        except CorruptDataError:
             self._bad_donors.add(offer.donor)
             await self._inbox.discard()
             raise
@@ -174,7 +176,7 @@ class SnapshotInstaller:
             return
         await self._inbox.mark_ready(offer)
         fields = self._log_fields()
-        self._clock.call_later(0, lambda: exits.restart("a snapshot is ready to be installed", **fields))
+        self._clock.call_later(0, lambda: exits.restart_process("a snapshot is ready to be installed", **fields))
         await asyncio.get_running_loop().create_future()  # this process does nothing else until it is replaced
 
     async def _choose_offer(self, leader: str, min_index: int) -> SnapshotOffer:
@@ -197,19 +199,19 @@ class SnapshotInstaller:
                 offer.check_file_names()
                 await self._inbox.start_download(offer)
                 return offer
-        raise Unreachable(f"no peer offers a snapshot at {min_index} or later now; newest: {dict(newest)}")
+        raise UnreachableError(f"no peer offers a snapshot at {min_index} or later now; newest: {dict(newest)}")
 
     async def _fetch_newest_index(self, peer: str) -> int:
         try:
-            manifest = await within(self._clock, ASK_SECONDS, NEWEST.ask(self._peers, peer, None))
-        except (Unreachable, TimeoutError):
+            manifest = await run_with_timeout(self._clock, ASK_SECONDS, NEWEST.send_to_peer(self._peers, peer, None))
+        except (UnreachableError, TimeoutError):
             return 0
         return 0 if manifest is None else manifest.last_applied_index
 
     async def _request_offer(self, peer: str, index: int) -> SnapshotOffer | None:
         try:
-            return await within(self._clock, OFFER_SECONDS, OFFER.ask(self._peers, peer, index))
-        except (Unreachable, TimeoutError):
+            return await run_with_timeout(self._clock, OFFER_SECONDS, OFFER.send_to_peer(self._peers, peer, index))
+        except (UnreachableError, TimeoutError):
             return None
 
     async def _download_files(self, offer: SnapshotOffer) -> None:
@@ -220,11 +222,15 @@ class SnapshotInstaller:
                 chunk_size = min(PIECE_BYTES, self._bytes_per_second, file.size - at)
                 wanted = (self.progress.index, file.name, at, chunk_size)
                 began = self._clock.monotonic()
-                piece = await within(self._clock, PIECE_SECONDS, PIECE.ask(self._peers, offer.donor, wanted))
+                piece = await run_with_timeout(
+                    self._clock, PIECE_SECONDS, PIECE.send_to_peer(self._peers, offer.donor, wanted)
+                )
                 if piece is None:
-                    raise Unreachable(f"{offer.donor} no longer lends its snapshot at {self.progress.index}")
+                    raise UnreachableError(f"{offer.donor} no longer lends its snapshot at {self.progress.index}")
                 if not 0 < len(piece) <= chunk_size:
-                    raise Corrupt(f"{offer.donor} gave {len(piece)} bytes of {file.name} instead of {chunk_size}")
+                    raise CorruptDataError(
+                        f"{offer.donor} gave {len(piece)} bytes of {file.name} instead of {chunk_size}"
+                    )
                 await self._inbox.append(file.name, piece)
                 at += len(piece)
                 self.progress.received += len(piece)
@@ -237,7 +243,7 @@ class SnapshotInstaller:
         return {"donor": self.progress.donor, "index": self.progress.index, "bytes": self.progress.size}
 
 
-def finish_install(inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, node: str) -> Manifest | None:
+def finish_install(inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, node: str) -> SnapshotManifest | None:
     """Turn a complete checkpoint into this node's store, or drop it if the node has caught up by itself.
 
     Call this at every start, before the core exists. After a crash it continues from wherever it was. It stops the node
@@ -256,7 +262,7 @@ def finish_install(inbox: SnapshotInbox, witness: Witness, *, cluster_id: str, n
 
 
 def _move_journal_into_checkpoint(
-    inbox: SnapshotInbox, manifest: Manifest, witness: Witness, cluster_id: str, node: str
+    inbox: SnapshotInbox, manifest: SnapshotManifest, witness: Witness, cluster_id: str, node: str
 ) -> bool:
     """Put this node's term, vote and log into the checkpoint. Return False if it is not needed or not usable."""
     index = manifest.last_applied_index
@@ -271,7 +277,7 @@ def _move_journal_into_checkpoint(
             return False
         with closing(inbox.open_incoming()) as incoming:
             journal.move_into(incoming, index, manifest.term)
-    except Corrupt as error:
+    except CorruptDataError as error:
         _log.warning("a snapshot cannot be installed", index=index, reason=str(error))
         return False
     finally:

@@ -35,12 +35,12 @@ import msgspec
 import pysyncobj.journal
 
 from cluster.runtime import exits
-from cluster.runtime.exits import RUNBOOK, ExitCode
+from cluster.runtime.exits import RUNBOOK_LINK, ExitCode
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch
 from cluster.storage.sync_marker import SyncMark, Witness
 from cluster.storage.syncer import BlockingSyncer, Syncer
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 
 RaftEntry = tuple[bytes, int, int]
 """(command, index, term), as the core wants it. The first byte of a command is its type: 0 regular, 1 no-op."""
@@ -144,7 +144,7 @@ class Journal(pysyncobj.journal.Journal):
         those of the state; the log then begins with two entries that do nothing, up to `index`.
         """
         if kv.get(Family.META, META_KEY) is not None or witness.read() is not None:
-            exits.fatal(ExitCode.DAMAGED, "there is already a journal or a witness here", node=node)
+            exits.exit_fatally(ExitCode.DAMAGED, "there is already a journal or a witness here", node=node)
         meta = JournalMeta(
             cluster_id, node, incarnation, boots=0, sequence=1, term=term, vote=None, commit=index, rejoining=rejoining
         )
@@ -190,7 +190,7 @@ class Journal(pysyncobj.journal.Journal):
     def _load_and_check_meta(kv: KeyValue, witness: Witness, cluster_id: str, node: str) -> JournalMeta:
         meta = decode_meta(kv.get(Family.META, META_KEY))
         if (meta.cluster_id, meta.node) != (cluster_id, node):
-            exits.fatal(
+            exits.exit_fatally(
                 ExitCode.MISCONFIGURED,
                 "this store belongs to another node or cluster",
                 store=f"{meta.node}.{meta.cluster_id}",
@@ -198,7 +198,7 @@ class Journal(pysyncobj.journal.Journal):
             )
         _check_witness(witness.read(), meta)
         if meta.rolled_back:
-            exits.fatal(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN)
+            exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", next=REJOIN)
         return meta
 
     def move_into(self, kv: KeyValue, index: int, term: int) -> None:
@@ -210,17 +210,19 @@ class Journal(pysyncobj.journal.Journal):
         is not changed, so the move can be repeated after a crash.
 
         Raises:
-            Corrupt: the checkpoint does not hold that entry.
+            CorruptDataError: the checkpoint does not hold that entry.
         """
         first = max(1, index - 1)
         entries = [_decode_entry(*row) for row in kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(index + 1))]
         if [at for _, at, _ in entries] != list(range(first, index + 1)) or entries[-1][2] != term:
-            raise Corrupt(f"the checkpoint does not hold entry {index} of term {term}")
+            raise CorruptDataError(f"the checkpoint does not hold entry {index} of term {term}")
         epoch, least_term, ours = _read_epoch(kv), term, self.term_at(index)
         if epoch > self.epoch:  # our configuration is sealed, so what our log has beyond the checkpoint is void
             least_term, ours = decode_meta(kv.get(Family.META, META_KEY)).term, None
         if ours is not None and ours != term and index <= self._commit:
-            exits.fatal(ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours)
+            exits.exit_fatally(
+                ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours
+            )
         if ours == term:
             entries += [self.entry(at) for at in range(index + 1, self.last_index + 1)]
         batch = KeyValueBatch()
@@ -264,7 +266,7 @@ class Journal(pysyncobj.journal.Journal):
         for key, value in self._kv.iterate(Family.LOG):
             entry = _decode_entry(key, value)
             if self._tail and entry[1] != self.last_index + 1:
-                exits.fatal(ExitCode.DAMAGED, "the log has a gap", after=self.last_index, next=entry[1])
+                exits.exit_fatally(ExitCode.DAMAGED, "the log has a gap", after=self.last_index, next=entry[1])
             self._append_to_cache(entry)
             self._trim_cache()
 
@@ -388,7 +390,7 @@ class Journal(pysyncobj.journal.Journal):
     def add(self, command: bytes, idx: int, term: int) -> None:
         if self._tail and (idx != self.last_index + 1 or term < self.last_term):
             last = (self.last_index, self.last_term)
-            exits.fatal(ExitCode.BUG, "an entry does not continue the log", last=last, entry=(idx, term))
+            exits.exit_fatally(ExitCode.BUG, "an entry does not continue the log", last=last, entry=(idx, term))
         self._append_to_cache((command, idx, term))
         _put_entry(self._batch, (command, idx, term))
         self._dirty = self._promises = True
@@ -397,7 +399,9 @@ class Journal(pysyncobj.journal.Journal):
         """Cut the entries from this *position* on, because they conflict with the leader's."""
         index = self.first_index + entryFrom
         if index <= self._commit:
-            exits.fatal(ExitCode.DIVERGED, "the leader contradicts a committed entry", index=index, commit=self._commit)
+            exits.exit_fatally(
+                ExitCode.DIVERGED, "the leader contradicts a committed entry", index=index, commit=self._commit
+            )
         self._forget_sizes(slice(entryFrom, None))
         kept = index - self._tail[0][1]
         if kept > 0:
@@ -428,7 +432,7 @@ class Journal(pysyncobj.journal.Journal):
     def cut_before(self, index: int) -> None:
         """Drop the entries before `index`, whose state is safe elsewhere. The next barrier makes this durable."""
         if index >= self._commit:
-            exits.fatal(ExitCode.BUG, "the log would be cut at its end", index=index, commit=self._commit)
+            exits.exit_fatally(ExitCode.BUG, "the log would be cut at its end", index=index, commit=self._commit)
         self.deleteEntriesTo(index - self.first_index)
 
     def first_index_within_size(self, size: int) -> int:
@@ -575,7 +579,7 @@ class Journal(pysyncobj.journal.Journal):
             facts = {"store": self.sequence, "seen": sequence, "next": REJOIN}
             self._meta = msgspec.structs.replace(self._meta, rolled_back=True)
             self.sync()
-            exits.fatal(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", **facts)
+            exits.exit_fatally(ExitCode.ROLLED_BACK, "this store was restored to an earlier state", **facts)
 
     # --- memory -------------------------------------------------------------------------------------------------------
 
@@ -603,25 +607,25 @@ class Journal(pysyncobj.journal.Journal):
         rows = self._kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(end))
         entries = [_decode_entry(key, value) for key, value in rows]
         if [index for _, index, _ in entries] != list(range(first, end)):
-            exits.fatal(ExitCode.DAMAGED, "entries are missing from the log", first=first, end=end)
+            exits.exit_fatally(ExitCode.DAMAGED, "entries are missing from the log", first=first, end=end)
         return entries
 
 
 def _check_witness(mark: SyncMark | None, meta: JournalMeta) -> None:
-    facts = {"store": meta.sequence, "witness": mark.sequence if mark else None, "next": RUNBOOK}
+    facts = {"store": meta.sequence, "witness": mark.sequence if mark else None, "next": RUNBOOK_LINK}
     if mark is None:
-        exits.fatal(ExitCode.DAMAGED, "the witness beside the store is missing or unreadable", **facts)
+        exits.exit_fatally(ExitCode.DAMAGED, "the witness beside the store is missing or unreadable", **facts)
     if mark.incarnation != meta.incarnation:
-        exits.fatal(ExitCode.DAMAGED, "the witness belongs to another store", **facts)
+        exits.exit_fatally(ExitCode.DAMAGED, "the witness belongs to another store", **facts)
     if meta.sequence < mark.sequence:
-        exits.fatal(ExitCode.DAMAGED, "the store has lost batches that it had synced", **facts)
+        exits.exit_fatally(ExitCode.DAMAGED, "the store has lost batches that it had synced", **facts)
 
 
 def check_row(family: Family, key: bytes, row: bytes) -> None:
     """Check one row that a journal stores: an entry of the log, or term and vote.
 
     Raises:
-        Corrupt: it fails its checksum; the text names both checksums.
+        CorruptDataError: it fails its checksum; the text names both checksums.
     """
     if family is Family.LOG:
         (index,), (_, stored) = _KEY.unpack(key), _unpack_header(row)
@@ -629,7 +633,7 @@ def check_row(family: Family, key: bytes, row: bytes) -> None:
     else:
         stored, computed, what = int.from_bytes(row[:4]), zlib.crc32(row[4:]), f"the document {key.decode()!r}"
     if computed != stored:
-        raise Corrupt(f"{what} fails its checksum: stored with {stored:08x}, its content has {computed:08x}")
+        raise CorruptDataError(f"{what} fails its checksum: stored with {stored:08x}, its content has {computed:08x}")
 
 
 def _unpack_header(row: bytes) -> tuple[int, int]:
@@ -649,7 +653,7 @@ def _encode_meta(meta: JournalMeta) -> bytes:
 def decode_meta(raw: bytes | None) -> JournalMeta:
     """Decode the term, vote and other Raft state. Stop the node (DAMAGED) if it is missing or fails its checksum."""
     if raw is None:
-        exits.fatal(ExitCode.DAMAGED, "the store holds no term and vote", next=RUNBOOK)
+        exits.exit_fatally(ExitCode.DAMAGED, "the store holds no term and vote", next=RUNBOOK_LINK)
     return msgspec.msgpack.decode(_verify_and_strip_checksum(raw, "term and vote"), type=JournalMeta)
 
 
@@ -659,7 +663,7 @@ def _add_checksum(body: bytes) -> bytes:
 
 def _verify_and_strip_checksum(raw: bytes, what: str) -> bytes:
     if zlib.crc32(raw[4:]).to_bytes(4) != raw[:4]:
-        exits.fatal(ExitCode.DAMAGED, f"{what}: the checksum fails", next=RUNBOOK)
+        exits.exit_fatally(ExitCode.DAMAGED, f"{what}: the checksum fails", next=RUNBOOK_LINK)
     return raw[4:]
 
 
@@ -700,5 +704,5 @@ def _decode_entry(key: bytes, value: bytes) -> RaftEntry:
     term, crc = _unpack_header(value)
     command = value[_HEAD.size :]
     if _entry_checksum(key, value) != crc:
-        exits.fatal(ExitCode.DAMAGED, "a log entry fails its checksum", index=index, next=RUNBOOK)
+        exits.exit_fatally(ExitCode.DAMAGED, "a log entry fails its checksum", index=index, next=RUNBOOK_LINK)
     return command, index, term

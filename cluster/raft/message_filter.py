@@ -43,7 +43,7 @@ from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import Entropy
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 
 TERM_JUMP_MAX = 1 << 20
 """A peer may be this many terms ahead. Elections cannot get further; a forged higher term would block the cluster for
@@ -125,7 +125,9 @@ class MessageFilter:
                 self._core.refuse_forward(message)
                 return None
             case unknown:
-                exits.fatal(ExitCode.BUG, "the core sent a message type that is not allowed", type=unknown, peer=peer)
+                exits.exit_fatally(
+                    ExitCode.BUG, "the core sent a message type that is not allowed", type=unknown, peer=peer
+                )
 
     def _amend_append_response(self, message: RaftMessage) -> RaftMessage:
         stamped = message | {"t": self._core.raftCurrentTerm}
@@ -196,7 +198,7 @@ class MessageFilter:
     def _check_one_leader(self, peer: str, term: int) -> None:
         known_term, known_leader = self._leader_of_term
         if term == known_term and peer != known_leader:
-            exits.fatal(ExitCode.DIVERGED, "two leaders in one term", term=term, leaders=[known_leader, peer])
+            exits.exit_fatally(ExitCode.DIVERGED, "two leaders in one term", term=term, leaders=[known_leader, peer])
         self._leader_of_term = (term, peer)
 
     def _is_stamped_too_far_ahead(self, message: RaftMessage) -> bool:
@@ -223,7 +225,7 @@ class MessageFilter:
     def _read_stamp(self, payload: bytes) -> int:
         try:
             return self._stamp_of(payload)
-        except Corrupt as error:
+        except CorruptDataError as error:
             raise InvalidPeerMessage(str(error)) from None
 
     def _filter_append_response(self, peer: str, message: RaftMessage) -> RaftMessage | None:
@@ -299,4 +301,6 @@ def strip_known_entries(journal: Journal, append: RaftMessage) -> tuple[RaftMess
 
 
 def _exit_on_conflicting_entry(index: int, term: int) -> NoReturn:
-    exits.fatal(ExitCode.DIVERGED, "the leader's entry differs from ours of the same index and term", at=(index, term))
+    exits.exit_fatally(
+        ExitCode.DIVERGED, "the leader's entry differs from ours of the same index and term", at=(index, term)
+    )

@@ -67,4 +67,4 @@ class _NoPickle:
     """Replaces the library's pickle module. Any use of it is an error, since no code path should reach it."""
 
     def __getattr__(self, name: str) -> Callable[..., None]:
-        exits.fatal(ExitCode.BUG, "the consensus library tried to use pickle", attribute=name)
+        exits.exit_fatally(ExitCode.BUG, "the consensus library tried to use pickle", attribute=name)

@@ -26,7 +26,7 @@ from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, Timing
 from cluster.raft.store_identities import PeerStores
 from cluster.raft.wire import RaftMessage
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 
 
 class ReadUnavailable(Exception):
@@ -50,7 +50,7 @@ class PendingRead:
     """A linearizable read that waits for its read index."""
 
     answer: ReadCallback
-    timer: Handle
+    timer: TimerHandle
     is_over: bool = False
 
     def resolve(self, outcome: int | ReadUnavailable) -> None:

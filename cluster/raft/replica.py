@@ -149,7 +149,9 @@ class Replica(SyncObj):
         if index <= self._applied:
             return None
         if index != self._applied + 1:
-            exits.fatal(ExitCode.BUG, "an entry would be applied out of order", index=index, applied=self._applied)
+            exits.exit_fatally(
+                ExitCode.BUG, "an entry would be applied out of order", index=index, applied=self._applied
+            )
         result = self._apply(index, cast(int, self._journal.term_at(index)), payload_of(command))
         self._applied = index
         return result
@@ -313,7 +315,7 @@ class Replica(SyncObj):
         first.
         """
         if len(payload) >= COMMAND_BYTES_MAX:
-            exits.fatal(ExitCode.BUG, "a log entry is too long", bytes=len(payload), limit=COMMAND_BYTES_MAX - 1)
+            exits.exit_fatally(ExitCode.BUG, "a log entry is too long", bytes=len(payload), limit=COMMAND_BYTES_MAX - 1)
         self._applyCommand(payload, callback, library._COMMAND_TYPE.REGULAR)
         self._checkCommandsToApply()
 

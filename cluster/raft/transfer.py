@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, Timing
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.clock import Clock, wait_until_deadline
 
 
 @dataclass(slots=True)
@@ -54,7 +54,9 @@ class LeadershipTransfer:
         over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         attempt = self.start(to, over)
         self._request_tick()
-        if not await done_by(self._clock, attempt.until, over):  # no tick comes while this node waits for its disk
+        if not await wait_until_deadline(
+            self._clock, attempt.until, over
+        ):  # no tick comes while this node waits for its disk
             self.stop()
         if not self._core.is_leader():
             return True

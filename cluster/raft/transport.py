@@ -36,10 +36,10 @@ from cluster.raft import wire
 from cluster.raft.interfaces import PeerLink
 from cluster.raft.wire import Hello, RaftMessage, WireError
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, Handle, done_by
+from cluster.runtime.clock import Clock, TimerHandle, wait_until_deadline
 from cluster.runtime.randomness import Entropy
-from cluster.security.tls import RAFT_PROTOCOL, MemberContext, PeerName, PeerNameError, peer_name
-from swoosh.client.transport import resolver
+from cluster.security.tls import RAFT_ALPN_PROTOCOL, MemberTlsContext, PeerName, PeerNameError, extract_peer_name
+from swoosh.client.transport import build_dns_resolver
 
 IDLE_SECONDS = 2.0
 """A link that has been silent for so long ends. Consensus says something on each link more than once a second."""
@@ -112,7 +112,7 @@ class PeerTransport(Transport):
         *,
         me: PeerName,
         peers: Mapping[str, Address],
-        context: MemberContext,
+        context: MemberTlsContext,
         clock: Clock,
         entropy: Entropy,
     ) -> None:
@@ -234,7 +234,7 @@ class PeerTransport(Transport):
         host, port = self._addresses[peer]
         attempt = asyncio.create_task(self._dial(peer, host, port, link))
         try:  # a host that is gone never answers, and the kernel would wait for minutes
-            await done_by(self.clock, self.clock.monotonic() + CONNECT_SECONDS, attempt)
+            await wait_until_deadline(self.clock, self.clock.monotonic() + CONNECT_SECONDS, attempt)
         finally:
             attempt.cancel()
             await asyncio.wait([attempt])
@@ -274,13 +274,13 @@ class PeerTransport(Transport):
         """
         self._open.add(link)
         connection: ssl.SSLObject = transport.get_extra_info("ssl_object")
-        if dialled is not None and self._context.is_outdated(connection):  # the peer port checks the others
+        if dialled is not None and self._context.is_connection_outdated(connection):  # the peer port checks the others
             raise PeerNameError("a certificate authority was withdrawn during the handshake")
-        name = peer_name(connection.getpeercert())
+        name = extract_peer_name(connection.getpeercert())
         if name.cluster_id != self.me.cluster_id or name.node not in self._peers:
             raise PeerNameError(f"{name} is no peer of {self.me}")
-        if connection.selected_alpn_protocol() != RAFT_PROTOCOL:
-            raise PeerNameError(f"{name} does not speak {RAFT_PROTOCOL}")
+        if connection.selected_alpn_protocol() != RAFT_ALPN_PROTOCOL:
+            raise PeerNameError(f"{name} does not speak {RAFT_ALPN_PROTOCOL}")
         if dialled is None and name.node < self.me.node:
             raise PeerNameError(f"{name} dialled {self.me}; of two members the greater id dials")
         if dialled is not None and name.node != dialled:
@@ -329,7 +329,7 @@ class PeerTransport(Transport):
         try:
             return callback(*args, **kwargs)
         except Exception as error:
-            exits.unforeseen("unexpected exception in handling a peer's message", error)
+            exits.exit_on_unhandled_error("unexpected exception in handling a peer's message", error)
 
     @property
     def running(self) -> bool:
@@ -361,7 +361,7 @@ class PeerConnection(asyncio.Protocol):
         self._dialled = dialled
         self._frames = wire.FrameReader()
         self._heard_at = owner.clock.monotonic()
-        self._timer: Handle | None = None
+        self._timer: TimerHandle | None = None
         self._transport: asyncio.Transport | None = None
         self._refusal: LinkRefusal | None = None
         self._reason = "closed by the peer"
@@ -477,10 +477,10 @@ async def _resolve_host(host: str) -> list[str]:
     try:
         return [str(ip_address(host))]
     except ValueError:
-        return [result["host"] for result in await resolver().resolve(host, family=socket.AF_UNSPEC)]
+        return [result["host"] for result in await build_dns_resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
 def _fatal_if_failed(dial: asyncio.Task[None]) -> None:
     """End the process if a dialling task failed: its peer would stay disconnected for ever, without an error."""
     if not dial.cancelled() and (error := dial.exception()) is not None:
-        exits.unforeseen("unexpected exception in connecting to a peer", error, task=dial.get_name())
+        exits.exit_on_unhandled_error("unexpected exception in connecting to a peer", error, task=dial.get_name())

@@ -1,1 +1,1 @@
-"""Access to the operating system: time, randomness, signals and exit codes."""
+"""Provides access to the operating system: time, randomness, signals and exit codes."""

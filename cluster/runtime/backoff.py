@@ -1,19 +1,21 @@
-"""Exponential backoff between attempts."""
+"""Implements exponential backoff between attempts."""
 
 from __future__ import annotations
 
 
 class Backoff:
-    """Pauses that double with each failure, from ``first`` to ``longest`` seconds, until something succeeds."""
+    """Computes pauses that double with each failure, from ``first`` to ``longest`` seconds, until an attempt
+    succeeds.
+    """
 
     def __init__(self, first: float, longest: float) -> None:
         self._first, self._longest, self._next = first, longest, first
 
-    def failed(self) -> float:
-        """The pause after this failure."""
+    def next_pause_seconds(self) -> float:
+        """Record a failure, and return the seconds to pause after it."""
         pause, self._next = self._next, min(2 * self._next, self._longest)
         return pause
 
-    def succeeded(self) -> None:
-        """Begin with the first pause again."""
+    def reset(self) -> None:
+        """Start again with the shortest pause."""
         self._next = self._first

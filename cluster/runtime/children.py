@@ -1,9 +1,9 @@
 """Starts child processes. No other module of the product does that.
 
-A ``ChildProcess`` describes what to start. By default the child gets no input, its output is discarded, and it runs in
-a session of its own. So it cannot ask questions on the terminal, and Ctrl-C there does not reach it.
-
-``python_command`` makes the command line for one of our own modules. watchdog.py ends a child whose parent has died.
+A ``ChildProcess`` describes the process to start. By default the child gets no input, its output is discarded, and it
+runs in a session of its own. So it cannot ask questions on the terminal, and Ctrl-C there does not reach it.
+``build_python_command`` builds the command line for one of our own modules. watchdog.py ends a child whose parent has
+died.
 """
 
 from __future__ import annotations
@@ -21,28 +21,28 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import IO, Any
 
-PACKAGES = Path(__file__).parents[2]
-"""The folder that has the packages ``cluster`` and ``swoosh`` of this process."""
-_LAUNCHER = Path(__file__).with_name("launcher.py")
+PACKAGE_ROOT = Path(__file__).parents[2]
+"""This folder contains the packages ``cluster`` and ``swoosh`` of this process."""
+_LAUNCHER_SCRIPT = Path(__file__).with_name("launcher.py")
 
 BlockingProcess = subprocess.Popen[bytes]
 CompletedProcess = subprocess.CompletedProcess[bytes]
 
 
-def python_command(module: str, *arguments: str | Path, packages: Path = PACKAGES) -> tuple[str, ...]:
+def build_python_command(module: str, *arguments: str | Path, packages: Path = PACKAGE_ROOT) -> tuple[str, ...]:
     """Return the command that runs one of our modules as a program, with the same code as this process.
 
     The command works in any folder. ``packages`` may name the folder of another version of SWOOSH to run instead.
     """
-    return (sys.executable, "-P", str(_LAUNCHER), str(packages.absolute()), module, *map(str, arguments))
+    return (sys.executable, "-P", str(_LAUNCHER_SCRIPT), str(packages.absolute()), module, *map(str, arguments))
 
 
-def swoosh_command(*arguments: str | Path, packages: Path = PACKAGES) -> tuple[str, ...]:
-    """Return the ``python_command`` that does the same as typing `swoosh` with these arguments."""
-    return python_command("cluster", *arguments, packages=packages)
+def build_swoosh_command(*arguments: str | Path, packages: Path = PACKAGE_ROOT) -> tuple[str, ...]:
+    """Return the command line that does the same as typing `swoosh` with these arguments."""
+    return build_python_command("cluster", *arguments, packages=packages)
 
 
-class Stream(Enum):
+class StdioTarget(Enum):
     """Says where a standard stream of a child leads, if not to an open file."""
 
     NULL = subprocess.DEVNULL
@@ -55,9 +55,9 @@ class ProcessGroup(Enum):
 
     OWN_SESSION = auto()
     OWN_GROUP = auto()
-    """It stays in this process's session, but Ctrl-C does not reach it."""
+    """The child stays in this process's session, but Ctrl-C does not reach it."""
     INHERITED = auto()
-    """It can use this process's terminal, and gets the signals that are sent to this process's group."""
+    """The child can use this process's terminal, and gets the signals that are sent to this process's group."""
 
 
 class StopMethod(Enum):
@@ -89,39 +89,39 @@ class ChildProcess:
     _: KW_ONLY
     folder: Path | None = None
     environment: Mapping[str, str] | None = None
-    stdin: Stream | IO[bytes] | int = Stream.NULL
-    stdout: Stream | IO[bytes] | int = Stream.NULL
-    stderr: Stream | IO[bytes] | int = Stream.NULL
+    stdin: StdioTarget | IO[bytes] | int = StdioTarget.NULL
+    stdout: StdioTarget | IO[bytes] | int = StdioTarget.NULL
+    stderr: StdioTarget | IO[bytes] | int = StdioTarget.NULL
     group: ProcessGroup = ProcessGroup.OWN_SESSION
     pass_fds: Sequence[int] = ()
     before_exec: Callable[[], object] | None = None
 
     async def run(self, send: bytes | None = None, *, stop: StopMethod = StopMethod.KILL) -> CompletedProcess:
         """Run the process to its end. Write ``send`` to its input, and return what it has printed to its pipes."""
-        async with self.running(stop) as process:
+        async with self.run_during_block(stop) as process:
             stdout, stderr = await process.communicate(send)
             return CompletedProcess(self.words, await process.wait(), stdout, stderr)
 
     @asynccontextmanager
-    async def running(self, stop: StopMethod = StopMethod.KILL) -> AsyncIterator[Process]:
+    async def run_during_block(self, stop: StopMethod = StopMethod.KILL) -> AsyncIterator[Process]:
         """Run the process during the block. Afterwards, stop it if it still runs, and wait until it has ended."""
         process = await self.start()
         try:
             yield process
         finally:
             if process.returncode is None and stop is not StopMethod.LET_FINISH:
-                self._signal(process.pid, stop)
+                self._send_stop_signal(process.pid, stop)
             await process.wait()
 
     async def start(self) -> Process:
-        """Start the process. Use this only if the caller stops it in a way that ``running`` does not offer."""
-        return await asyncio.create_subprocess_exec(*self.words, **self._options())
+        """Start the process. Use this only if the caller stops it in a way that ``run_during_block`` does not offer."""
+        return await asyncio.create_subprocess_exec(*self.words, **self._build_popen_options())
 
     def run_blocking(self, send: bytes | None = None, *, seconds: float | None = None) -> CompletedProcess:
-        """Do what ``run`` does, for a caller without an event loop.
+        """Run the process to its end, as ``run`` does, for a caller without an event loop.
 
         Raises:
-            subprocess.TimeoutExpired: it was killed, because it had not ended within ``seconds``.
+            subprocess.TimeoutExpired: The process was killed, because it had not ended within ``seconds``.
         """
         with self.start_blocking() as process:
             try:
@@ -132,12 +132,12 @@ class ChildProcess:
 
     def start_blocking(self) -> BlockingProcess:
         """Start the process for a caller without an event loop. The caller must wait for its end."""
-        return subprocess.Popen(self.words, **self._options())
+        return subprocess.Popen(self.words, **self._build_popen_options())
 
-    def _options(self) -> dict[str, Any]:
+    def _build_popen_options(self) -> dict[str, Any]:
         streams = {"stdin": self.stdin, "stdout": self.stdout, "stderr": self.stderr}
         options: dict[str, Any] = {
-            **{name: each.value if isinstance(each, Stream) else each for name, each in streams.items()},
+            **{name: each.value if isinstance(each, StdioTarget) else each for name, each in streams.items()},
             "cwd": self.folder,
             "env": self.environment,
             "start_new_session": self.group is ProcessGroup.OWN_SESSION,
@@ -148,7 +148,7 @@ class ChildProcess:
             options["process_group"] = 0
         return options
 
-    def _signal(self, pid: int, stop: StopMethod) -> None:
+    def _send_stop_signal(self, pid: int, stop: StopMethod) -> None:
         number = signal.SIGKILL if stop in (StopMethod.KILL, StopMethod.KILL_GROUP) else signal.SIGTERM
         is_for_group = stop in (StopMethod.KILL_GROUP, StopMethod.TERMINATE_GROUP)
         send = os.killpg if is_for_group and self.group is not ProcessGroup.INHERITED else os.kill

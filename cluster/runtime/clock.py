@@ -1,10 +1,10 @@
-"""Time: the only module of the node that reads a clock or sets a timer.
+"""Provides clocks and timers. No other module of the node reads a clock or sets a timer.
 
-All other code receives a `Clock` and must use it (no `time.time()`, no `asyncio.sleep()`): the simulator runs the same
-node on a virtual clock, and a leader's stamps must come from one place.
+All other code receives a `Clock` and must use it instead of `time.time()` or `asyncio.sleep()`. The simulator runs the
+same node on a virtual clock, and a leader's timestamps must come from one place.
 
 Monotonic time (float seconds, arbitrary origin) measures durations and deadlines. Wall time (integer microseconds since
-the epoch, UTC) is only *proposed* to the log as a leader stamp and compared between peers.
+the epoch, UTC) is only *proposed* to the log as a leader's timestamp, and compared between peers.
 """
 
 from __future__ import annotations
@@ -21,45 +21,48 @@ from cluster.runtime import system
 T = TypeVar("T")
 
 
-def stand_still(seconds: float) -> None:
+def sleep_blocking(seconds: float) -> None:
     """Block this thread. Never call it on an event loop that serves requests."""
     time.sleep(seconds)
 
 
-class Handle(Protocol):
-    """A pending timer."""
+class TimerHandle(Protocol):
+    """Represents a pending timer that can be cancelled."""
 
     def cancel(self) -> None:
-        """Cancel the timer. Harmless if it has already run."""
+        """Cancel the timer. This is harmless if it has already run."""
         ...
 
 
 class Clock(Protocol):
-    """The clocks and timers that a node uses."""
+    """Provides the clocks and timers that a node uses."""
 
     def monotonic(self) -> float:
-        """Seconds; never goes back; compare only with other readings of the same clock."""
+        """Return a time in seconds that never goes back. Compare it only with other readings of the same clock."""
         ...
 
     def wall_us(self) -> int:
-        """Microseconds since the epoch, UTC; may jump either way."""
+        """Return the microseconds since the epoch, in UTC. The value may jump either way."""
         ...
 
     def uptime_us(self) -> int:
-        """Microseconds of arbitrary origin; never jumps, and goes on while the machine sleeps."""
+        """Return microseconds from an arbitrary origin.
+
+        The value never jumps, and keeps counting while the machine sleeps.
+        """
         ...
 
     async def sleep(self, seconds: float) -> None:
         """Return after `seconds`; zero lets every other ready task run once."""
         ...
 
-    def call_later(self, seconds: float, callback: Callable[[], None]) -> Handle:
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> TimerHandle:
         """Run `callback` on the event loop after `seconds`; zero means as soon as the running callback is done."""
         ...
 
 
 class SystemClock:
-    """The machine's clocks, and the timers of the running event loop."""
+    """Provides the machine's clocks, and the timers of the running event loop."""
 
     def monotonic(self) -> float:
         return time.monotonic()
@@ -68,19 +71,21 @@ class SystemClock:
         return time.time_ns() // 1_000
 
     def uptime_us(self) -> int:
-        return system.uptime_ns() // 1_000
+        return system.read_uptime_ns() // 1_000
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
-    def call_later(self, seconds: float, callback: Callable[[], None]) -> Handle:
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> TimerHandle:
         loop = asyncio.get_running_loop()
         return loop.call_soon(callback) if seconds <= 0 else loop.call_later(seconds, callback)
 
 
 class ShiftedClock(SystemClock):
-    """The machine's clocks, with the wall clock shifted by ``offset_us()``. Test runs use it to give one node a wrong
-    clock."""
+    """Provides the machine's clocks, with the wall clock shifted by ``offset_us()``.
+
+    Test runs use it to give one node a wrong clock.
+    """
 
     def __init__(self, offset_us: Callable[[], int]) -> None:
         self._offset_us = offset_us
@@ -90,15 +95,16 @@ class ShiftedClock(SystemClock):
 
 
 class ManualClock:
-    """A clock that stands still until a test moves it.
+    """Provides a clock that stands still until a test moves it.
 
-    `advance` runs the timers that fall due, in the order of their deadlines, each seeing the time it was set for.
+    `advance` runs the timers that fall due in the order of their deadlines. Each timer sees the time that it was set
+    for.
     """
 
     def __init__(self, wall_us: int = 1_760_000_000_000_000) -> None:
         self._now = 0.0
         self._wall_at_zero = wall_us
-        self._timers: list[tuple[float, int, ManualHandle]] = []
+        self._timers: list[tuple[float, int, ManualTimerHandle]] = []
         self._order = itertools.count()
 
     def monotonic(self) -> float:
@@ -110,7 +116,7 @@ class ManualClock:
     def uptime_us(self) -> int:
         return round(self._now * 1_000_000)
 
-    def set_wall(self, us: int) -> None:
+    def set_wall_time_us(self, us: int) -> None:
         """Step the wall clock to `us`; monotonic time does not move."""
         self._wall_at_zero = us - round(self._now * 1_000_000)
 
@@ -125,8 +131,8 @@ class ManualClock:
         finally:
             timer.cancel()
 
-    def call_later(self, seconds: float, callback: Callable[[], None]) -> Handle:
-        handle = ManualHandle(callback)
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> TimerHandle:
+        handle = ManualTimerHandle(callback)
         heapq.heappush(self._timers, (self._now + max(seconds, 0.0), next(self._order), handle))
         return handle
 
@@ -139,8 +145,8 @@ class ManualClock:
         self._now = until
 
 
-class ManualHandle:
-    """A timer of `ManualClock`."""
+class ManualTimerHandle:
+    """Represents a pending timer of `ManualClock`."""
 
     __slots__ = ("_callback",)
 
@@ -156,25 +162,25 @@ class ManualHandle:
             callback()
 
 
-async def within(clock: Clock, seconds: float, work: Awaitable[T]) -> T:
+async def run_with_timeout(clock: Clock, seconds: float, work: Awaitable[T]) -> T:
     """Wait for the result of `work`, and cancel it after `seconds`.
 
     Raises:
-        TimeoutError: it took longer.
+        TimeoutError: The work took longer.
     """
     task = asyncio.ensure_future(work)
     try:
-        if not await done_by(clock, clock.monotonic() + seconds, task):
+        if not await wait_until_deadline(clock, clock.monotonic() + seconds, task):
             raise TimeoutError(f"no answer within {seconds:.3g} s")
         return task.result()
     finally:
         task.cancel()
 
 
-async def done_by(clock: Clock, deadline: float, future: asyncio.Future[Any]) -> bool:
-    """Wait until `future` is done or `clock.monotonic()` reaches `deadline`. Returns whether it is done.
+async def wait_until_deadline(clock: Clock, deadline: float, future: asyncio.Future[Any]) -> bool:
+    """Wait until `future` is done or `clock.monotonic()` reaches `deadline`. Return whether it is done.
 
-    The future is neither cancelled nor consumed: its owner decides what to do with a late result.
+    The future is neither cancelled nor consumed, so its owner decides what to do with a late result.
     """
     if future.done():
         return True
@@ -194,19 +200,22 @@ async def done_by(clock: Clock, deadline: float, future: asyncio.Future[Any]) ->
     return future.done()
 
 
-class Bell:
-    """Wakes a task that sleeps because it has no work. A call of `ring` is lost unless the task is already in `rest`,
-    so the task must look for work before it rests."""
+class WakeupSignal:
+    """Wakes a task that sleeps because it has no work.
+
+    A call of `wake` is lost unless the task is already in `wait_for_wakeup`, so the task must look for work before it
+    waits.
+    """
 
     def __init__(self) -> None:
         self._sleeper: asyncio.Future[None] | None = None
 
-    def ring(self) -> None:
-        """Wake the task."""
+    def wake(self) -> None:
+        """Wake the task if it is waiting."""
         if self._sleeper is not None and not self._sleeper.done():
             self._sleeper.set_result(None)
 
-    async def rest(self, clock: Clock, seconds: float) -> None:
-        """Return at the next ring, or after `seconds`."""
+    async def wait_for_wakeup(self, clock: Clock, seconds: float) -> None:
+        """Return at the next call of `wake`, or after `seconds`."""
         self._sleeper = asyncio.get_running_loop().create_future()
-        await done_by(clock, clock.monotonic() + seconds, self._sleeper)
+        await wait_until_deadline(clock, clock.monotonic() + seconds, self._sleeper)

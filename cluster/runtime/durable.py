@@ -10,38 +10,42 @@ from pathlib import Path
 
 from cluster.runtime import system
 
-DRAFT = ".draft"
-"""The suffix of a file that is still being written."""
+DRAFT_SUFFIX = ".draft"
+"""A file has this suffix while it is still being written."""
 
 
 @contextmanager
-def new_file(path: Path, *, writer: str = "") -> Iterator[Path]:
-    """Give a temporary path to write to, which atomically and durably replaces `path` after the block. After an error
-    it is removed. After a crash the old or the new file is there, never a partial one. If several may write the
-    file at once, each needs a name of its own as ``writer``. Raises OSError."""
-    draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT}")
+def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
+    """Yield a temporary path to write to, which atomically and durably replaces `path` after the block.
+
+    Remove it after an error.
+
+    After a crash, either the old or the new file is there, never a partial one. If several writers may write the file
+    at once, each needs its own name as ``writer``. Failures raise OSError.
+    """
+    draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT_SUFFIX}")
     try:
         yield draft
-        sync_path(draft, system.sync)
+        sync_path(draft, system.sync_to_disk)
         draft.rename(path)
-        sync_names(path.parent)
+        sync_directory(path.parent)
     finally:
         draft.unlink(missing_ok=True)
 
 
-def sync_names(path: Path) -> None:
-    """Make the names in a directory durable. Only then does a new file survive a crash. Raises OSError."""
+def sync_directory(path: Path) -> None:
+    """Make the entries of a directory durable. Only then does a new file survive a crash. Failures raise OSError."""
     try:
-        sync_path(path, system.sync)
+        sync_path(path, system.sync_to_disk)
     except OSError as error:
         if error.errno != errno.EINVAL:  # some network file systems sync no directories
             raise
 
 
 def sync_tree(path: Path) -> None:
-    """Make a file or directory durable: its name and all that is in it. Raises OSError."""
+    """Make a file or directory durable, including its name and all its content. Failures raise OSError."""
     for each in (path.parent, path, *path.rglob("*")):
-        sync_names(each) if each.is_dir() else sync_path(each, system.sync)
+        sync_directory(each) if each.is_dir() else sync_path(each, system.sync_to_disk)
 
 
 def sync_path(path: Path, sync: Callable[[int], None]) -> None:

@@ -15,12 +15,15 @@ T = TypeVar("T")
 
 
 class EagerFuture(asyncio.Future[T]):
-    """A future that can resume a coroutine of `run_eagerly` at once. For a task it is an ordinary future."""
+    """Extends a future so that it can resume a coroutine of `run_eagerly` at once.
+
+    For a task, it is an ordinary future.
+    """
 
     resume: Callable[[object], None] | None = None
 
     def set_result_and_resume(self, result: T) -> None:
-        """As ``set_result``, but a waiting coroutine of `run_eagerly` goes on inside this call."""
+        """Set the result, and resume a waiting coroutine of `run_eagerly` inside this call."""
         if self.resume is not None:
             self.remove_done_callback(self.resume)
         self.set_result(result)
@@ -29,9 +32,9 @@ class EagerFuture(asyncio.Future[T]):
 
 
 def run_eagerly(coroutine: Coroutine[Any, Any, None], _done: object = None) -> None:
-    """Run a coroutine up to its first wait now, and on from there whenever what it waits for is done.
+    """Run a coroutine up to its first wait now, and resume it whenever the awaited future is done.
 
-    It cannot be cancelled, and must neither raise nor use `asyncio.current_task`.
+    The coroutine cannot be cancelled, and must neither raise nor use `asyncio.current_task`.
     """
     try:
         future = coroutine.send(None)

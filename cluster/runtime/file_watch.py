@@ -1,4 +1,4 @@
-"""``FileWatch``: reloads files that change while a node runs.
+"""Reloads files that change while a node runs.
 
 Several files may be written one after another, so a reload that fails is tried again. Meanwhile the node keeps the
 content that it loaded last.
@@ -16,19 +16,19 @@ import structlog
 
 from cluster.runtime.clock import Clock
 
-LOOK_SECONDS = 5.0
+POLL_INTERVAL_SECONDS = 5.0
 
 _log = structlog.get_logger(__name__)
 
 
 class FileWatch:
-    """Watches some files.
+    """Polls some files, and reloads them when they change.
 
     Args:
-        files: returns them; a file may be missing.
-        take_up: reloads the files; does nothing if their content is unchanged. Raises an exception whose text says what
-            is wrong with them.
-        what: a short name for the files in the log, which reports each error once.
+        files: Returns the paths. A file may be missing.
+        take_up: Reloads the files, and does nothing if their content is unchanged. It raises an exception whose text
+            says what is wrong with them.
+        what: Gives a short name for the files in the log, which reports each error once.
     """
 
     def __init__(
@@ -39,8 +39,8 @@ class FileWatch:
         self._reason = ""
 
     @property
-    def trouble(self) -> str | None:
-        """Why the changed files cannot be loaded; None once they are corrected or restored."""
+    def reload_problem(self) -> str | None:
+        """Return why the changed files cannot be loaded, or None once they are corrected or restored."""
         if not self._reason:
             return None
         return f"its {self._what} is not taken, and must be corrected before the next start: {self._reason}"
@@ -48,13 +48,13 @@ class FileWatch:
     async def run(self) -> None:
         """Poll the files until cancelled."""
         while True:
-            await self._clock.sleep(LOOK_SECONDS)
-            self.look()
+            await self._clock.sleep(POLL_INTERVAL_SECONDS)
+            self.reload_if_changed()
 
-    def look(self) -> None:
+    def reload_if_changed(self) -> None:
         """Reload the files if one may have changed."""
         try:
-            stamps = self._stamps()
+            stamps = self._stat_files()
             if stamps != self._seen:
                 self._take_up()
         except Exception as error:
@@ -65,7 +65,7 @@ class FileWatch:
         else:
             self._seen, self._reason = stamps, ""
 
-    def _stamps(self) -> dict[Path, tuple[int, int]]:
-        """The metadata by which a replaced or modified file is noticed."""
+    def _stat_files(self) -> dict[Path, tuple[int, int]]:
+        """Return each file's modification time and inode, which show whether it was modified or replaced."""
         found = {path: path.stat() for path in self._files() if path.exists()}
         return {path: (status.st_mtime_ns, status.st_ino) for path, status in found.items()}

@@ -9,15 +9,15 @@ import runpy
 import sys
 
 import cluster.runtime.signals  # noqa: F401  (installs the signal handlers)
-from cluster.runtime.process import resting
-from cluster.runtime.system import run_when_idle
+from cluster.runtime.process import throttle_cpu_usage
+from cluster.runtime.system import set_idle_priority
 
 
 def main() -> None:
     """Run the module that the first argument names."""
-    run_when_idle()
+    set_idle_priority()
     del sys.argv[0]
-    with resting():
+    with throttle_cpu_usage():
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
 
 

@@ -1,4 +1,5 @@
-"""Runs a module as a program: ``python -P launcher.py PACKAGES MODULE ARGUMENTS``. ``python_command`` makes that line.
+"""Runs a module as a program: ``python -P launcher.py PACKAGES MODULE ARGUMENTS``. ``build_python_command`` makes that
+line.
 
 It does what ``python -m MODULE`` does, but looks for modules in the folder PACKAGES first, and never in the working
 directory. That is often a user's repository, whose own ``cluster.py`` or ``yaml.py`` must not run in place of ours.

@@ -1,4 +1,6 @@
-"""Settings of the process and the interpreter: private memory, open files, priority, garbage collection and signals."""
+"""Adjusts settings of the process and the interpreter: private memory, open files, priority, garbage collection and
+signals.
+"""
 
 from __future__ import annotations
 
@@ -13,42 +15,44 @@ from contextlib import contextmanager
 from typing import Any
 
 from cluster.runtime import system
-from cluster.runtime.clock import SystemClock, stand_still
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.clock import SystemClock, sleep_blocking
+from cluster.runtime.together import run_until_first_ends
 
-_FILES_MAX = 65_536
-_SWITCH_SECONDS = 0.0002
-_WORK_SECONDS = 0.02
+_OPEN_FILES_MAX = 65_536
+_THREAD_SWITCH_INTERVAL_SECONDS = 0.0002
+_WORK_SLICE_SECONDS = 0.02
 _REST_TIMES, _REST_SECONDS_MAX = 4, 1.0
-_GIVING_WAY_SECONDS = 20.0
-_GARBAGE_THRESHOLDS = (50_000, 20, 50)
-_LOWER_BY = 10
-"""In steps of niceness. On a busy core, a thread then gets about a tenth. With the lowest priority it would get a
-hundredth, and its work could pile up."""
+_FULL_THROTTLING_SECONDS = 20.0
+_GC_THRESHOLDS = (50_000, 20, 50)
+_NICENESS_INCREMENT = 10
+"""With this increase of niceness, a thread gets about a tenth of a busy core.
+
+With the lowest priority it would get a hundredth, and its work could pile up.
+"""
 
 
-def no_core_dumps() -> None:
+def disable_core_dumps() -> None:
     """Prevent core dumps, since they would contain keys."""
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    system.forbid_dumps()
+    system.forbid_memory_dumps()
 
 
-def allow_files(least: int) -> bool:
-    """Raise the soft limit of open files as far as possible. Returns False if the hard limit is below `least`.
+def raise_open_file_limit(least: int) -> bool:
+    """Raise the soft limit of open files as far as possible. Return False if the hard limit is below `least`.
 
     Shells and containers often allow only 1,024. Connections alone can use those up, and then the store cannot open its
     next file.
     """
-    return system.raise_file_limit(_FILES_MAX) >= least
+    return system.raise_file_limit(_OPEN_FILES_MAX) >= least
 
 
-def lower_threads(name: str) -> None:
+def lower_thread_priority(name: str) -> None:
     """Lower the priority of this process's threads whose name begins with ``name``."""
-    system.set_thread_niceness(name, os.getpriority(os.PRIO_PROCESS, 0) + _LOWER_BY)
+    system.set_thread_niceness(name, os.getpriority(os.PRIO_PROCESS, 0) + _NICENESS_INCREMENT)
 
 
 @contextmanager
-def resting() -> Iterator[None]:
+def throttle_cpu_usage() -> Iterator[None]:
     """Limit the process to a fifth of a core: a timer interrupts it, and it sleeps four times as long as it worked.
 
     A low priority is not enough: a process that has just woken may have to wait until the running one has used up its
@@ -59,7 +63,7 @@ def resting() -> Iterator[None]:
     """
     clock = SystemClock()
     began, is_resting = clock.monotonic(), False
-    gives_way_until = began + _GIVING_WAY_SECONDS
+    gives_way_until = began + _FULL_THROTTLING_SECONDS
 
     def rest(_number: int, _frame: object) -> None:
         nonlocal began, is_resting
@@ -68,45 +72,45 @@ def resting() -> Iterator[None]:
         is_resting = True
         worked = clock.monotonic() - began
         if began < gives_way_until:
-            stand_still(min(_REST_TIMES * worked, _REST_SECONDS_MAX))
+            sleep_blocking(min(_REST_TIMES * worked, _REST_SECONDS_MAX))
         else:
-            stand_still(max(0.0, (_REST_TIMES + 1) * _WORK_SECONDS - worked))
+            sleep_blocking(max(0.0, (_REST_TIMES + 1) * _WORK_SLICE_SECONDS - worked))
         began = clock.monotonic()
         is_resting = False
 
     signal.signal(signal.SIGPROF, rest)
     signal.siginterrupt(signal.SIGPROF, False)
-    signal.setitimer(signal.ITIMER_PROF, _WORK_SECONDS, _WORK_SECONDS)
+    signal.setitimer(signal.ITIMER_PROF, _WORK_SLICE_SECONDS, _WORK_SLICE_SECONDS)
     try:
         yield
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def prefer_short_waits() -> None:
+def tune_for_low_latency() -> None:
     """Tune the interpreter for one busy event loop beside a writing thread. Call it when all modules are loaded.
 
     By default, a thread that has finished a write waits up to 5 ms for the loop, and the garbage collector scans all
     loaded modules again and again.
     """
-    sys.setswitchinterval(_SWITCH_SECONDS)
+    sys.setswitchinterval(_THREAD_SWITCH_INTERVAL_SECONDS)
     gc.collect()
     gc.freeze()
-    gc.set_threshold(*_GARBAGE_THRESHOLDS)
+    gc.set_threshold(*_GC_THRESHOLDS)
 
 
-def stop_signal() -> Awaitable[object]:
-    """Catch SIGTERM and SIGINT from now on; the result waits for the first one.
+def catch_stop_signals() -> Awaitable[object]:
+    """Catch SIGTERM and SIGINT from now on. Return an awaitable that waits for the first one.
 
-    Call it before the program reports that it is ready, since a script may then send a signal at once.
+    Call this before the program reports that it is ready, since a script may then send a signal at once.
     """
-    told = asyncio.Event()
+    received = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, told.set)
-    return loop.create_task(told.wait())
+        loop.add_signal_handler(number, received.set)
+    return loop.create_task(received.wait())
 
 
-async def until_stopped(work: Coroutine[Any, Any, None]) -> None:
-    """Do this work until it ends, or the first SIGTERM or SIGINT cancels it."""
-    await until_one_ends(work, stop_signal())
+async def run_until_stop_signal(work: Coroutine[Any, Any, None]) -> None:
+    """Run the coroutine until it ends, or until the first SIGTERM or SIGINT cancels it."""
+    await run_until_first_ends(work, catch_stop_signals())

@@ -1,7 +1,7 @@
-"""Randomness: the only module of the node that draws random numbers, tokens or ids.
+"""Provides randomness. No other module of the node draws random numbers, tokens or ids.
 
 All other code receives an `Entropy`, so that a seed replays a simulated run exactly. Random values must never decide
-what the replicated machine does: they only spread timers, name requests and make nonces, which are then written down.
+what the replicated machine does. They only spread timers, name requests and make nonces, which are then recorded.
 """
 
 from __future__ import annotations
@@ -13,23 +13,23 @@ from typing import Protocol
 
 
 class Entropy(Protocol):
-    """A source of randomness."""
+    """Provides random numbers, tokens and ids."""
 
     def random(self) -> float:
-        """A float in [0, 1)."""
+        """Return a random float in [0, 1)."""
         ...
 
     def token(self, n: int) -> bytes:
-        """`n` unpredictable bytes."""
+        """Return `n` unpredictable bytes."""
         ...
 
     def uuid(self) -> str:
-        """A random UUID (RFC 9562, version 4) in its 36-character form."""
+        """Return a random UUID (RFC 9562, version 4) in its 36-character form."""
         ...
 
 
 class SystemEntropy:
-    """The operating system's generator."""
+    """Draws random values from the operating system's generator."""
 
     def __init__(self) -> None:
         self._random = random.SystemRandom()
@@ -45,7 +45,9 @@ class SystemEntropy:
 
 
 class SeededEntropy:
-    """A generator with a seed: the same seed gives the same draws. For tests and the simulator only."""
+    """Draws random values from a seed, so the same seed gives the same values. It is for tests and the simulator
+    only.
+    """
 
     def __init__(self, seed: int | str) -> None:
         self._random = random.Random(seed)

@@ -1,4 +1,4 @@
-"""Building blocks of the configuration file: tables, bounds of values, and keys that name files."""
+"""Provides the building blocks of the configuration file: tables, bounds of values, and keys that name files."""
 
 from __future__ import annotations
 
@@ -11,36 +11,37 @@ from msgspec import Meta
 
 T = TypeVar("T")
 Live = Annotated[T, Meta(extra={"live": True})]
-"""A key or table that a running node reloads when the file changes. Any other needs a restart."""
-AtLeastOne = Annotated[int, Meta(ge=1)]
-NotNegative = Annotated[int, Meta(ge=0)]
+"""Marks a key or table that a running node reloads when the file changes. Any other key needs a restart."""
+PositiveInt = Annotated[int, Meta(ge=1)]
+NonNegativeInt = Annotated[int, Meta(ge=0)]
 SealedFile = Annotated[str, Meta(extra={"sealed": True})]
-"""The name of a sealed file. `Section.opened` replaces it with the file's content."""
+"""Marks a key that names a sealed file. `resolve_file_references` replaces the name with the file's content."""
 NamedFile = Annotated[str, Meta(extra={"sealed": False})]
-"""The name of a file. `Section.opened` replaces it with the full path."""
+"""Marks a key that names a file. `resolve_file_references` replaces the name with the full path."""
 
 
-class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A table of the file. The docstring of each field describes that key in the manual."""
+class ConfigSection(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Declares a table of the configuration file. The docstring of each field describes that key in the manual."""
 
     def faults(self) -> Iterator[str]:
-        """What is wrong beyond the type and bounds of a single value. Each text names the key."""
+        """Yield the errors that go beyond the type and bounds of a single value. Each message names the key."""
         yield from ()
 
 
-S = TypeVar("S", bound=Section)
+SectionT = TypeVar("SectionT", bound=ConfigSection)
 
 
-def opened(section: S, key: str, folder: Path, secret: Callable[[str, str], str]) -> S:
-    """A copy of the table ``key`` in which file names are replaced by full paths or decrypted content. Names are
-    relative to ``folder``.
+def resolve_file_references(section: SectionT, key: str, folder: Path, secret: Callable[[str, str], str]) -> SectionT:
+    """Return a copy of the table ``key`` in which file names are replaced by full paths or decrypted content.
 
-    ``secret`` opens a sealed file, and gets the key and the name.
+    Names are relative to ``folder``.
+
+    ``secret`` decrypts a sealed file, and gets the key and the file's name.
     """
 
     def value_of(value: Any, key: str, metas: tuple[Meta, ...] = ()) -> Any:
-        if isinstance(value, Section):
-            return opened(value, key, folder, secret)
+        if isinstance(value, ConfigSection):
+            return resolve_file_references(value, key, folder, secret)
         if isinstance(value, dict):
             return {name: value_of(each, f"{key}.{name}") for name, each in value.items()}
         is_sealed = next((meta.extra["sealed"] for meta in metas if meta.extra and "sealed" in meta.extra), None)

@@ -15,8 +15,8 @@ import os
 import signal
 
 
-def _end_early(_number: int, _frame: object) -> None:
-    """Exit at once. That is safe: nothing is served yet, and the store survives a crash."""
+def _exit_immediately(_number: int, _frame: object) -> None:
+    """Exit at once. That is safe because nothing is served yet, and the store survives a crash."""
     os._exit(128 + signal.SIGTERM)
 
 
@@ -25,7 +25,7 @@ def _do_nothing(_number: int, _frame: object) -> None:
 
 
 def _has_terminal() -> bool:
-    """Whether a terminal controls this process. A closed one no longer does."""
+    """Return whether a terminal controls this process. A closed terminal no longer does."""
     try:
         os.close(os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY))
     except OSError:
@@ -33,17 +33,17 @@ def _has_terminal() -> bool:
     return True
 
 
-def _hung_up(_number: int, _frame: object) -> None:
+def _terminate_if_terminal_closed(_number: int, _frame: object) -> None:
     if not _has_terminal():
         signal.raise_signal(signal.SIGTERM)
 
 
 if os.getpid() == 1:  # Linux ignores SIGTERM for the first process of a container unless it has a handler
-    signal.signal(signal.SIGTERM, _end_early)
+    signal.signal(signal.SIGTERM, _exit_immediately)
 for _number in (signal.SIGUSR1, signal.SIGUSR2):
     signal.signal(_number, _do_nothing)
     signal.siginterrupt(_number, False)  # system calls of libraries go on, as if the signal were ignored
 # The image's entry point blocks SIGTERM, and a node that restarts itself blocks the other two, until now.
 signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2})
 if signal.getsignal(signal.SIGHUP) is signal.SIG_DFL:  # `nohup` has it ignored
-    signal.signal(signal.SIGHUP, _hung_up if _has_terminal() else signal.SIG_IGN)
+    signal.signal(signal.SIGHUP, _terminate_if_terminal_closed if _has_terminal() else signal.SIG_IGN)

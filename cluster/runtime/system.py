@@ -1,8 +1,8 @@
-"""Everything that differs between Linux and macOS. No other module asks which system it runs on.
+"""Contains everything that differs between Linux and macOS. No other module asks which system it runs on.
 
-Each function does its job on both, or says in its docstring what is missing on macOS; docs/install.md lists those. The
-code for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they are used,
-because every command loads this module.
+Each function does its job on both, or says in its docstring what is missing on macOS. docs/install.md lists those gaps.
+The code for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they are
+used, because every command loads this module.
 """
 
 from __future__ import annotations
@@ -28,30 +28,36 @@ IS_LINUX = sys.platform == "linux"
 
 _PROC, _CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
-_FICLONE = 0x40049409
+_FICLONE_IOCTL = 0x40049409
 _PARENT_POLL_SECONDS = 0.1
-_TABLE_READS = 3
-_End = tuple[str, int]
-_UNSUPPORTED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
+_TCP_TABLE_READ_ATTEMPTS = 3
+_TcpEndpoint = tuple[str, int]
+_UNSUPPORTED_ERRNOS = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
 
 
 # --- time and memory --------------------------------------------------------------------------------------------------
 
 
-def uptime_ns() -> int:
-    """A clock that never jumps, and goes on while the machine sleeps. On macOS, CLOCK_MONOTONIC is such a clock."""
+def read_uptime_ns() -> int:
+    """Read a clock that never jumps, and keeps counting while the machine sleeps.
+
+    On macOS, CLOCK_MONOTONIC is such a clock.
+    """
     return time.clock_gettime_ns(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
-def available_memory() -> int:
-    """The bytes that programs can get without swapping, within the limits of this process's control groups."""
+def measure_available_memory() -> int:
+    """Return the bytes that programs can get without swapping, within the limits of this process's control groups."""
     import psutil
 
-    return min([psutil.virtual_memory().available, *_left_in_cgroups()])
+    return min([psutil.virtual_memory().available, *_list_cgroup_free_bytes()])
 
 
-def _left_in_cgroups() -> Iterator[int]:
-    """What is left of each memory limit, such as a container's (cgroup v2). Cached files give way, so they are free."""
+def _list_cgroup_free_bytes() -> Iterator[int]:
+    """Yield the bytes left under each memory limit, such as a container's (cgroup v2).
+
+    Cached files can be evicted, so they count as free.
+    """
     with suppress(OSError):
         own = Path((_PROC / "self" / "cgroup").read_text().rpartition("0::/")[2].strip())
         for group in (_CGROUPS / each for each in (own, *own.parents)):
@@ -61,29 +67,29 @@ def _left_in_cgroups() -> Iterator[int]:
                 yield max(left + sum(map(int, cached)), 0)
 
 
-class Resident(NamedTuple):
-    """The bytes of memory that processes have ``now``, and the sum of the most that each has had."""
+class ProcessMemoryUsage(NamedTuple):
+    """Holds the bytes of memory that some processes use ``now``, and the sum of their individual peaks."""
 
     now: int = 0
     peak: int = 0
 
 
-def memory_of_trees(leaders: Collection[int]) -> dict[int, Resident]:
-    """The memory of each of these session leaders, with its session and all descendants. macOS tells no peaks."""
+def measure_process_tree_memory(leaders: Collection[int]) -> dict[int, ProcessMemoryUsage]:
+    """Measure the memory of each session leader, including its session and all descendants. macOS reports no peaks."""
     below: dict[int, set[int]] = {}
-    for pid, parent, session in _lineage() if leaders else ():
+    for pid, parent, session in _list_process_parents() if leaders else ():
         below.setdefault(session if session in leaders else parent, set()).add(pid)
     found = {}
     for leader in leaders:
         tree = [leader]
         for pid in tree:
             tree += below.pop(pid, set()) - {leader}
-        found[leader] = Resident(*map(sum, zip(*map(_resident, tree), strict=True)))
+        found[leader] = ProcessMemoryUsage(*map(sum, zip(*map(_measure_process_memory, tree), strict=True)))
     return found
 
 
-def _lineage() -> Iterator[tuple[int, int, int]]:
-    """The id, the parent and the session of each process."""
+def _list_process_parents() -> Iterator[tuple[int, int, int]]:
+    """Yield the id, the parent and the session of each process."""
     import psutil
 
     for pid in filter(None, psutil.pids()):
@@ -96,51 +102,54 @@ def _lineage() -> Iterator[tuple[int, int, int]]:
                 yield pid, psutil.Process(pid).ppid(), os.getsid(pid)
 
 
-def _resident(pid: int) -> Resident:
+def _measure_process_memory(pid: int) -> ProcessMemoryUsage:
     import psutil
 
     with suppress(OSError, psutil.Error):
         if not IS_LINUX:
-            return Resident(size := psutil.Process(pid).memory_info().rss, size)
+            return ProcessMemoryUsage(size := psutil.Process(pid).memory_info().rss, size)
         sizes = dict(re.findall(rb"Vm(RSS|HWM):\s*(\d+) kB", (_PROC / str(pid) / "status").read_bytes()))
         now = int(sizes.get(b"RSS", 0)) << 10
-        return Resident(now, max(now, int(sizes.get(b"HWM", 0)) << 10))
-    return Resident()
+        return ProcessMemoryUsage(now, max(now, int(sizes.get(b"HWM", 0)) << 10))
+    return ProcessMemoryUsage()
 
 
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
-def sync(descriptor: int) -> None:
-    """Make what was written to an open file or directory survive a power cut. Raises OSError."""
-    if not hasattr(fcntl, "F_FULLFSYNC") or not _full_sync(descriptor):
+def sync_to_disk(descriptor: int) -> None:
+    """Make the data written to an open file or directory survive a power cut. Failures raise OSError."""
+    if not hasattr(fcntl, "F_FULLFSYNC") or not _try_full_fsync(descriptor):
         os.fsync(descriptor)
 
 
-def flush_drive(path: Path) -> None:
-    """Finish the fsync that a library has done on the disk of ``path``. Raises OSError.
+def flush_drive_cache(path: Path) -> None:
+    """Complete the fsync that a library has done on the disk of ``path``. Failures raise OSError.
 
     On macOS, fsync leaves the data in the drive's cache. On Linux there is nothing left to do.
     """
     if hasattr(fcntl, "F_FULLFSYNC"):
-        can_sync(path)
+        can_sync_durably(path)
 
 
-def can_sync(path: Path) -> bool:
-    """Whether ``sync`` reaches stable storage at ``path``. On macOS, network volumes may not. Raises OSError."""
+def can_sync_durably(path: Path) -> bool:
+    """Return whether ``sync_to_disk`` reaches stable storage at ``path``.
+
+    On macOS, network volumes may not. Failures raise OSError.
+    """
     descriptor = os.open(path, os.O_RDONLY)
     try:
-        return not hasattr(fcntl, "F_FULLFSYNC") or _full_sync(descriptor)
+        return not hasattr(fcntl, "F_FULLFSYNC") or _try_full_fsync(descriptor)
     finally:
         os.close(descriptor)
 
 
-def _full_sync(descriptor: int) -> bool:
-    """Sync, and empty the drive's cache. Returns False if the file system cannot do that."""
+def _try_full_fsync(descriptor: int) -> bool:
+    """Sync a file, and empty the drive's cache. Return False if the file system cannot do that."""
     try:
         fcntl.fcntl(descriptor, vars(fcntl)["F_FULLFSYNC"])
     except OSError as error:
-        if error.errno in _UNSUPPORTED:
+        if error.errno in _UNSUPPORTED_ERRNOS:
             return False
         raise
     return True
@@ -155,19 +164,21 @@ def begin_write_back(file: IO[str]) -> None:
 
 def copy_file(origin: Path, target: Path) -> None:
     """Copy the content of a file to a new one. They share their blocks if the file system can do that."""
-    if not _clone(origin, target):
+    if not _try_clone_file(origin, target):
         shutil.copyfile(origin, target)
 
 
-def tree_copier() -> tuple[str, ...]:
-    """How the command begins that copies a folder with its links, modes and times, and shares blocks if it can."""
+def get_copy_tree_command() -> tuple[str, ...]:
+    """Return the start of the command that copies a folder with its links, modes and times, and shares blocks if it
+    can.
+    """
     return ("cp", "-a", "--reflink=auto") if IS_LINUX else ("cp", "-pRPc")
 
 
-def _clone(origin: Path, target: Path) -> bool:
+def _try_clone_file(origin: Path, target: Path) -> bool:
     if IS_LINUX:
         with suppress(OSError), origin.open("rb") as source, target.open("wb") as copy:
-            fcntl.ioctl(copy, _FICLONE, source.fileno())
+            fcntl.ioctl(copy, _FICLONE_IOCTL, source.fileno())
             return True
         return False
     import ctypes
@@ -177,9 +188,9 @@ def _clone(origin: Path, target: Path) -> bool:
 
 
 def punch_hole(descriptor: int, start: int, end: int) -> bool:
-    """Give back the disk space between two offsets of a file, which are multiples of ``mmap.ALLOCATIONGRANULARITY``.
+    """Free the disk space between two offsets of a file, which must be multiples of ``mmap.ALLOCATIONGRANULARITY``.
 
-    Returns False on macOS, and on a file system without holes.
+    Return False on macOS, and on a file system without holes.
     """
     if hasattr(mmap, "MADV_REMOVE"):
         with suppress(OSError, ValueError), mmap.mmap(descriptor, end - start, offset=start) as part:
@@ -207,55 +218,59 @@ def raise_file_limit(wanted: int) -> int:
 # --- network ----------------------------------------------------------------------------------------------------------
 
 
-def hosts_to_probe(host: str) -> tuple[str, ...]:
-    """The addresses to bind in order to learn whether a program listens on ``host``.
+def list_hosts_to_probe(host: str) -> tuple[str, ...]:
+    """Return the addresses to bind in order to learn whether a program listens on ``host``.
 
     With SO_REUSEADDR, macOS lets one address be bound although another program listens on all of them.
     """
     return (host,) if IS_LINUX else (host, "")
 
 
-def is_other_user(server: tuple[Any, ...], client: tuple[Any, ...]) -> bool:
-    """Whether a loopback connection that this process has accepted comes from another user. Root is no other user.
+def is_connection_from_other_user(server: tuple[Any, ...], client: tuple[Any, ...]) -> bool:
+    """Return whether a loopback connection that this process has accepted comes from another user.
+
+    Root does not count as another user.
 
     The arguments are the addresses of its two ends, each beginning with host and port. A connection that the client has
-    closed has no owner any more, and counts as another user's. The answer is False if the system does not list
+    closed has no owner any more, and counts as another user's. The result is False if the system does not list
     connections, or if the client is outside of it, as a browser on Windows is for WSL.
 
     macOS shows only the user's own connections, so there root counts as another user.
     """
-    here, there = _end(*server[:2]), _end(*client[:2])
+    server_end, client_end = _normalize_endpoint(*server[:2]), _normalize_endpoint(*client[:2])
     if not IS_LINUX:
-        return not _has_own_connection(there, here)
-    rows: dict[tuple[_End, _End], _TcpRow] = {}
-    for _ in range(_TABLE_READS):  # the table can miss a row if it changes while it is read
-        rows = _tcp_rows(here[1])
-        if row := rows.get((there, here)):
+        return not _has_own_connection(client_end, server_end)
+    rows: dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTableRow] = {}
+    for _ in range(_TCP_TABLE_READ_ATTEMPTS):  # the table can miss a row if it changes while it is read
+        rows = _read_tcp_table(server_end[1])
+        if row := rows.get((client_end, server_end)):
             return not row.has_owner or row.user not in (0, os.geteuid())
-    own_end = rows.get((here, there))
+    own_end = rows.get((server_end, client_end))
     return bool(rows) and not (own_end and own_end.is_established)
 
 
-class _TcpRow(NamedTuple):
+class _TcpTableRow(NamedTuple):
     is_established: bool
     has_owner: bool
-    """Linux lists a closed socket as root's."""
+    """This is false for a closed socket, which Linux lists as root's."""
     user: int
 
 
-def _end(host: str | bytes, port: int) -> _End:
-    """One end of a connection. An IPv4 address is the same whether an IPv4 or an IPv6 socket has it."""
+def _normalize_endpoint(host: str | bytes, port: int) -> _TcpEndpoint:
+    """Normalize one end of a connection, so that an IPv4 address is the same whether an IPv4 or an IPv6 socket has
+    it.
+    """
     address = ip_address(host)
     return str(getattr(address, "ipv4_mapped", None) or address), port
 
 
-def _tcp_rows(port: int) -> dict[tuple[_End, _End], _TcpRow]:
-    """The sockets that have this port at one of their ends, by their own and their remote end."""
+def _read_tcp_table(port: int) -> dict[tuple[_TcpEndpoint, _TcpEndpoint], _TcpTableRow]:
+    """Return the sockets that have this port at one of their ends, keyed by their local and their remote end."""
 
-    def parsed(text: str) -> _End:
+    def parsed(text: str) -> _TcpEndpoint:
         host, _, number = text.partition(":")
         words = (int(host[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(host), 8))
-        return _end(b"".join(words), int(number, 16))
+        return _normalize_endpoint(b"".join(words), int(number, 16))
 
     rows = {}
     for name in ("tcp", "tcp6"):
@@ -263,18 +278,21 @@ def _tcp_rows(port: int) -> dict[tuple[_End, _End], _TcpRow]:
             for line in (_PROC / "net" / name).read_text().splitlines():
                 if f":{port:04X} " in line:
                     _, own, remote, state, _, _, _, user, _, inode, *_ = line.split()
-                    rows[parsed(own), parsed(remote)] = _TcpRow(state == "01", inode != "0", int(user))
+                    rows[parsed(own), parsed(remote)] = _TcpTableRow(state == "01", inode != "0", int(user))
     return rows
 
 
-def _has_own_connection(own: _End, remote: _End) -> bool:
-    """Whether a process of this user has a socket with these ends."""
+def _has_own_connection(own: _TcpEndpoint, remote: _TcpEndpoint) -> bool:
+    """Return whether a process of this user has a socket with these ends."""
     import psutil
 
     for process in psutil.process_iter():
         with suppress(OSError, psutil.Error):
             sockets = process.net_connections("tcp") if process.uids().effective == os.geteuid() else []
-            if any(each.raddr and (_end(*each.laddr), _end(*each.raddr)) == (own, remote) for each in sockets):
+            if any(
+                each.raddr and (_normalize_endpoint(*each.laddr), _normalize_endpoint(*each.raddr)) == (own, remote)
+                for each in sockets
+            ):
                 return True
     return False
 
@@ -282,32 +300,38 @@ def _has_own_connection(own: _End, remote: _End) -> bool:
 # --- processes --------------------------------------------------------------------------------------------------------
 
 
-class Process(NamedTuple):
-    """A running process, with the id of its session and its present folder."""
+class RunningProcess(NamedTuple):
+    """Describes a running process by its id, its session and its working directory."""
 
     pid: int
     session: int
     folder: str
 
 
-def processes() -> Iterator[Process]:
-    """The running processes that this user may inspect. On Linux, /proc is several times quicker than psutil."""
+def list_processes() -> Iterator[RunningProcess]:
+    """Yield the running processes that this user may inspect.
+
+    On Linux, read /proc, which is several times quicker than psutil.
+    """
     if IS_LINUX:
         for name in filter(str.isdecimal, os.listdir(_PROC)):
             with suppress(OSError):  # it has ended, or belongs to somebody else
                 folder = os.readlink(f"{_PROC}/{name}/cwd").removesuffix(" (deleted)")
-                yield Process(int(name), os.getsid(int(name)), folder)
+                yield RunningProcess(int(name), os.getsid(int(name)), folder)
         return
     import psutil
 
     for pid in filter(None, psutil.pids()):  # 0 is the kernel, and means "this process" to getsid
         with suppress(OSError, psutil.Error):
             if folder := psutil.Process(pid).cwd():
-                yield Process(pid, os.getsid(pid), folder)
+                yield RunningProcess(pid, os.getsid(pid), folder)
 
 
-def variable_of(pid: int, name: str) -> str | None:
-    """The value that an environment variable had when a process started. None if it had none, or that is hidden."""
+def read_process_env_variable(pid: int, name: str) -> str | None:
+    """Return the value that an environment variable had when a process started.
+
+    Return None if it was not set, or cannot be read.
+    """
     import psutil
 
     try:
@@ -316,8 +340,11 @@ def variable_of(pid: int, name: str) -> str | None:
         return None
 
 
-def end_with_parent() -> None:
-    """Have this process killed when its parent dies. On Linux the kernel does it; on macOS a thread watches."""
+def exit_when_parent_dies() -> None:
+    """Have this process killed when its parent dies.
+
+    On Linux the kernel does that, and on macOS a thread watches the parent.
+    """
     if IS_LINUX:
         _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     else:
@@ -330,7 +357,7 @@ def _exit_when_orphaned(parent: int) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-def forbid_dumps() -> None:
+def forbid_memory_dumps() -> None:
     """Keep Linux from piping this process's memory to a program, and other processes of the user from reading it.
 
     macOS pipes no core dumps, and has its own rules for debuggers.
@@ -339,7 +366,7 @@ def forbid_dumps() -> None:
         _prctl(_PR_SET_DUMPABLE, 0)
 
 
-def run_when_idle() -> None:
+def set_idle_priority() -> None:
     """Use only processor time that no other process wants. On macOS, take the lowest priority."""
     if hasattr(os, "sched_setscheduler"):
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))

@@ -1,4 +1,4 @@
-"""Runs parts of a program that belong together: when one ends, all end."""
+"""Runs parts of a program that belong together, so that all end when one ends."""
 
 from __future__ import annotations
 
@@ -7,37 +7,39 @@ from collections.abc import Awaitable, Collection
 from typing import Any
 
 
-async def until_one_ends(*parts: Awaitable[object]) -> None:
-    """Run all parts until the first ends, or until this is cancelled; then cancel the others and wait for their end.
-    Raises what the first one raised."""
+async def run_until_first_ends(*parts: Awaitable[object]) -> None:
+    """Run all parts until the first ends, or until this is cancelled.
+
+    Then cancel the others and wait for their end. Raise the first part's exception, if any.
+    """
     running = [asyncio.ensure_future(part) for part in parts]
     try:
         done, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
         for each in done:
             each.result()
     finally:
-        await end_all(running)
+        await cancel_and_wait(running)
 
 
-async def end_all(running: Collection[asyncio.Future[Any]]) -> None:
-    """Cancel all of these, each once, and wait until they have ended."""
+async def cancel_and_wait(running: Collection[asyncio.Future[Any]]) -> None:
+    """Cancel each of these futures once, and wait until they have ended."""
     for each in running:
         each.cancel()
     if running:
         await asyncio.wait(running)
 
 
-async def end_in_order(*parts: Awaitable[object]) -> None:
-    """Run all parts until one ends. Then cancel them in the order given, each after the one before it has ended.
+async def run_and_cancel_in_order(*parts: Awaitable[object]) -> None:
+    """Run all parts until one ends. Then cancel them in the given order, each after the previous one has ended.
 
-    Raises the error of the part that ended first, or else of the first one that failed while it was stopped.
+    Raise the error of the part that ended first, or else of the first one that failed while it was being stopped.
     """
     running = [asyncio.ensure_future(part) for part in parts]
     try:
         first, _ = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for each in running:
-            await end_all([each])
+            await cancel_and_wait([each])
     errors = [each.exception() for each in (*first, *running) if not each.cancelled()]
     for error in filter(None, errors):
         raise error

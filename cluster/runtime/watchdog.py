@@ -15,32 +15,34 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.runtime import system
-from cluster.runtime.children import PACKAGES, ChildProcess, Stream, python_command
-from cluster.runtime.clock import SystemClock, stand_still
+from cluster.runtime.children import PACKAGE_ROOT, ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.clock import SystemClock, sleep_blocking
 
-MARK = "SWOOSH_WATCHDOG"
-"""The environment variable by which the processes of one command are recognized."""
-GRACE_SECONDS = 4.0
-"""How long a command has between SIGTERM and SIGKILL."""
-_POLL_SECONDS = 0.05
-_WAIT = "read -r leader; read -r nothing; "
+WATCHDOG_MARK_VARIABLE = "SWOOSH_WATCHDOG"
+"""This environment variable identifies the processes of one command."""
+KILL_GRACE_SECONDS = 4.0
+"""A command has this long between SIGTERM and SIGKILL."""
+_EXIT_POLL_SECONDS = 0.05
+_WAIT_FOR_PARENT_SCRIPT = "read -r leader; read -r nothing; "
 
 
 @dataclass(frozen=True, slots=True)
 class Watchdog:
-    """A running watchdog. Its ``mark`` is unique among the running ones."""
+    """Represents a running watchdog. Its ``mark`` is unique among the running watchdogs."""
 
     mark: str
     _pipe: int
 
-    def watch(self, leader: int) -> None:
-        """Name the child process, which must lead a session of its own. Call it once."""
+    def watch_child(self, leader: int) -> None:
+        """Tell the watchdog the id of the child process, which must lead a session of its own. Call this only once."""
         os.write(self._pipe, b"%d\n" % leader)
 
 
 @dataclass(frozen=True, slots=True)
 class ProcessTree:
-    """A command and what it has started: its session, and each process that has its ``mark`` and works in its folder.
+    """Identifies a command and the processes that it has started.
+
+    These are its session, and each process that has its ``mark`` and works in its folder.
 
     The mark alone is not enough, since the command may have started a daemon that serves others too.
     """
@@ -49,19 +51,22 @@ class ProcessTree:
     folder: Path
     mark: str
 
-    def members(self) -> list[int]:
-        """The ids of the processes that still run."""
+    def list_running_pids(self) -> list[int]:
+        """Return the ids of the processes that still run."""
         inside = os.path.join(self.folder.resolve(), "")
         return [
             each.pid
-            for each in system.processes()
+            for each in system.list_processes()
             if each.session == self.leader
-            or (f"{each.folder}/".startswith(inside) and system.variable_of(each.pid, MARK) == self.mark)
+            or (
+                f"{each.folder}/".startswith(inside)
+                and system.read_process_env_variable(each.pid, WATCHDOG_MARK_VARIABLE) == self.mark
+            )
         ]
 
-    def send(self, number: signal.Signals) -> bool:
-        """Send a signal to each of them once. Returns whether there were any."""
-        members, found = self.members(), False
+    def signal_all_processes(self, number: signal.Signals) -> bool:
+        """Send a signal to each of the processes once. Return whether there were any."""
+        members, found = self.list_running_pids(), False
         if self.leader is not None:
             with suppress(ProcessLookupError, PermissionError):  # the group is empty
                 os.killpg(self.leader, number)
@@ -74,29 +79,32 @@ class ProcessTree:
 
 
 @contextmanager
-def killing() -> Iterator[Watchdog]:
-    """If this process dies during the block, the process group of the watched child gets SIGKILL at once."""
-    with _running('[ -z "$leader" ] || kill -s KILL -- "-$leader"', (), ()) as watchdog:
+def kill_child_if_parent_dies() -> Iterator[Watchdog]:
+    """Yield a watchdog that sends SIGKILL to the watched child's process group at once if this process dies during
+    the block.
+    """
+    with _run_watchdog_shell('[ -z "$leader" ] || kill -s KILL -- "-$leader"', (), ()) as watchdog:
         yield watchdog
 
 
 @contextmanager
-def stopping(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
-    """If this process dies during the block, the ``ProcessTree`` of the watched child gets SIGTERM, and then SIGKILL.
+def stop_tree_if_parent_dies(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
+    """Yield a watchdog that sends SIGTERM and then SIGKILL to the watched child's ``ProcessTree`` if this process dies
+    during the block.
 
-    The child needs the watchdog's mark in the variable ``MARK``. The file descriptors ``held`` stay open until all its
-    processes have ended, so a lock on one of them is held until then.
+    The child needs the watchdog's mark in the variable ``WATCHDOG_MARK_VARIABLE``. The file descriptors ``held`` stay
+    open until all its processes have ended, so a lock on one of them is held until then.
     """
     script = '"$@" "$$" "$leader" || [ -z "$leader" ] || kill -s KILL -- "-$leader"'
-    with _running(script, python_command(__name__, folder.absolute()), held) as watchdog:
+    with _run_watchdog_shell(script, build_python_command(__name__, folder.absolute()), held) as watchdog:
         yield watchdog
 
 
 @contextmanager
-def _running(script: str, arguments: Sequence[str], held: Sequence[int]) -> Iterator[Watchdog]:
-    words = ("/bin/sh", "-c", _WAIT + script, "swoosh-watchdog", *arguments)
+def _run_watchdog_shell(script: str, arguments: Sequence[str], held: Sequence[int]) -> Iterator[Watchdog]:
+    words = ("/bin/sh", "-c", _WAIT_FOR_PARENT_SCRIPT + script, "swoosh-watchdog", *arguments)
     # It may outlive this process, so it must not keep the user's folder in use.
-    with ChildProcess(words, folder=PACKAGES, stdin=Stream.PIPE, pass_fds=held).start_blocking() as shell:
+    with ChildProcess(words, folder=PACKAGE_ROOT, stdin=StdioTarget.PIPE, pass_fds=held).start_blocking() as shell:
         assert shell.stdin is not None
         try:
             yield Watchdog(str(shell.pid), shell.stdin.fileno())
@@ -107,11 +115,11 @@ def _running(script: str, arguments: Sequence[str], held: Sequence[int]) -> Iter
 def main(folder: str, mark: str, leader: str) -> None:
     """End a command whose parent has died. ``leader`` is empty if the parent died just as it started the command."""
     tree, clock = ProcessTree(int(leader) if leader else None, Path(folder), mark), SystemClock()
-    deadline = clock.monotonic() + GRACE_SECONDS
-    tree.send(signal.SIGTERM)
-    while tree.members() and clock.monotonic() < deadline:
-        stand_still(_POLL_SECONDS)
-    tree.send(signal.SIGKILL)
+    deadline = clock.monotonic() + KILL_GRACE_SECONDS
+    tree.signal_all_processes(signal.SIGTERM)
+    while tree.list_running_pids() and clock.monotonic() < deadline:
+        sleep_blocking(_EXIT_POLL_SECONDS)
+    tree.signal_all_processes(signal.SIGKILL)
 
 
 if __name__ == "__main__":

@@ -1,1 +1,1 @@
-"""Keys, certificates, tokens and sealed secrets."""
+"""Handles keys, certificates, tokens and encrypted secrets."""

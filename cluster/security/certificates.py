@@ -1,11 +1,11 @@
-"""The cluster's own certificate authority, created by `swoosh init`.
+"""Implements the cluster's own certificate authority, which `swoosh init` creates.
 
 There is one authority per cluster and one certificate per node, all with EC P-256 keys. A node's certificate has
 exactly one DNS name, `<node>.<cluster_id>`, and is valid for client and server, since members connect to each other.
 The authority can sign only names under its own cluster id, and no further authorities.
 
-This module must never overwrite a file: replacing a key by accident locks a node out. It does not read the clock: the
-caller sets the validity. Only the cryptography library draws keys and serial numbers.
+This module must never overwrite a file, because replacing a key by accident locks a node out. It does not read the
+clock: the caller sets the validity. Only the cryptography library generates keys and serial numbers.
 """
 
 from collections.abc import Iterable
@@ -28,120 +28,137 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from cluster.security.secret_files import write_private
+from cluster.security.secret_files import write_private_file
 from cluster.security.tls import Credentials, PeerName
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 
 AUTHORITY, NODE = "ca.crt", "node.crt"
 """The file names of the authority's certificate and of a node's."""
-SELF_SIGNED_LIFE = timedelta(days=3650)
+SELF_SIGNED_LIFETIME = timedelta(days=3650)
 
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """A certificate and its private key (PKCS #8, unencrypted), both PEM."""
+    """Holds a certificate and its private key (PKCS #8, unencrypted), both as PEM."""
 
     certificate: bytes
     key: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class Trust:
-    """The authorities that a node trusts, and the one that issued its certificate, if that is among them. Each is named
-    by a hash of its key, which a prolonged authority keeps."""
+class TrustedAuthorities:
+    """Lists the authorities that a node trusts, and names the one that issued its certificate if that is among them.
+
+    Each is identified by a hash of its key, which stays the same when the authority's validity is extended.
+    """
 
     authorities: tuple[str, ...]
     issuer: str | None
 
 
-def make_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
+def create_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
     """Create a self-signed authority for one cluster. Times are timezone-aware.
 
     Raises PeerNameError if `cluster_id` is not one DNS label.
     """
-    return _authority(cluster_id, ec.generate_private_key(ec.SECP256R1()), not_before, not_after)
+    return _build_authority_certificate(cluster_id, ec.generate_private_key(ec.SECP256R1()), not_before, not_after)
 
 
-def prolonged(authority: KeyPair, cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
-    """The authority's certificate with a new period of validity. Name and key stay, so the old and the new one verify
-    the same certificates. An authority that `make_authority` did not make is returned as it is.
+def extend_authority_validity(
+    authority: KeyPair, cluster_id: str, *, not_before: datetime, not_after: datetime
+) -> KeyPair:
+    """Reissue the authority's certificate with a new period of validity.
+
+    Its name and key stay the same, so the old and the new one verify the same certificates. An authority that
+    `create_authority` did not create is returned unchanged.
     """
-    made = _authority(cluster_id, _private(authority), not_before, not_after)
+    made = _build_authority_certificate(cluster_id, _load_authority_key(authority), not_before, not_after)
     old, new = (x509.load_pem_x509_certificate(each.certificate) for each in (authority, made))
-    return made if _is_issued(new, old) else authority
+    return made if _is_issued_by(new, old) else authority
 
 
-def _authority(cluster_id: str, key: ec.EllipticCurvePrivateKey, not_before: datetime, not_after: datetime) -> KeyPair:
+def _build_authority_certificate(
+    cluster_id: str, key: ec.EllipticCurvePrivateKey, not_before: datetime, not_after: datetime
+) -> KeyPair:
     PeerName.parse(f"ca.{cluster_id}")
-    name = _common_name(f"{cluster_id} authority")
+    name = _build_common_name(f"{cluster_id} authority")
     builder = (
-        _builder(name, name, key.public_key(), not_before, not_after)
+        _create_certificate_builder(name, name, key.public_key(), not_before, not_after)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(_key_usage(signs_certificates=True), critical=True)
+        .add_extension(_build_key_usage(signs_certificates=True), critical=True)
         .add_extension(
             x509.NameConstraints(permitted_subtrees=[x509.DNSName(cluster_id)], excluded_subtrees=None), critical=True
         )
     )
-    return _sign(builder, key, key)
+    return _sign_certificate(builder, key, key)
 
 
-def make_node(authority: KeyPair, name: PeerName, *, not_before: datetime, not_after: datetime) -> KeyPair:
+def issue_node_certificate(authority: KeyPair, name: PeerName, *, not_before: datetime, not_after: datetime) -> KeyPair:
     """Create a certificate for `name`, signed by `authority`. Times are timezone-aware and lie within the authority's.
 
     Raises PeerNameError if `name` is not a valid member name.
     """
     PeerName.parse(str(name))
     issuer = x509.load_pem_x509_certificate(authority.certificate)
-    issuer_key = _private(authority)
+    issuer_key = _load_authority_key(authority)
     key = ec.generate_private_key(ec.SECP256R1())
     builder = (
-        _builder(_common_name(name.node), issuer.subject, key.public_key(), not_before, not_after)
+        _create_certificate_builder(
+            _build_common_name(name.node), issuer.subject, key.public_key(), not_before, not_after
+        )
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_key_usage(signs_certificates=False), critical=True)
+        .add_extension(_build_key_usage(signs_certificates=False), critical=True)
         .add_extension(
             x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False
         )
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(str(name))]), critical=False)
     )
-    return _sign(builder, key, issuer_key)
+    return _sign_certificate(builder, key, issuer_key)
 
 
-def new_key() -> bytes:
-    """A private key for `self_signed`, as PEM."""
+def generate_private_key_pem() -> bytes:
+    """Generate a private key for `create_self_signed_certificate`, as PEM."""
     return ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
-def public_key(pem: bytes, what: str) -> bytes:
-    """The public half of a private key, as DER. Raises ValueError as `private_key`."""
-    return private_key(pem, what).public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+def derive_public_key_der(pem: bytes, what: str) -> bytes:
+    """Return the public half of a private key, as DER. Raise ValueError as `parse_private_key` does."""
+    return parse_private_key(pem, what).public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
 
 
-def self_signed(pem: bytes, what: str, hosts: Iterable[str], now: datetime) -> bytes:
-    """A server's certificate for callers that pin its key. Raises ValueError unless `new_key` has made that key."""
-    key, name = private_key(pem, what), _common_name("SWOOSH")
+def create_self_signed_certificate(pem: bytes, what: str, hosts: Iterable[str], now: datetime) -> bytes:
+    """Create a server's certificate for callers that pin its key.
+
+    Raise ValueError unless the key is an EC key, as from `generate_private_key_pem`.
+    """
+    key, name = parse_private_key(pem, what), _build_common_name("SWOOSH")
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError(f"{what} is no EC key")
-    names = x509.SubjectAlternativeName([_host_name(host) for host in dict.fromkeys(hosts) if host.isascii()])
-    builder = _builder(name, name, key.public_key(), now - timedelta(days=1), now + SELF_SIGNED_LIFE)
-    return _sign(builder.add_extension(names, critical=False), key, key).certificate
+    names = x509.SubjectAlternativeName(
+        [_build_subject_alt_name(host) for host in dict.fromkeys(hosts) if host.isascii()]
+    )
+    builder = _create_certificate_builder(
+        name, name, key.public_key(), now - timedelta(days=1), now + SELF_SIGNED_LIFETIME
+    )
+    return _sign_certificate(builder.add_extension(names, critical=False), key, key).certificate
 
 
-def _host_name(host: str) -> x509.GeneralName:
+def _build_subject_alt_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ip_address(host))
     except ValueError:
         return x509.DNSName(host)
 
 
-def _private(authority: KeyPair) -> ec.EllipticCurvePrivateKey:
-    key = private_key(authority.key, "the authority's key")
+def _load_authority_key(authority: KeyPair) -> ec.EllipticCurvePrivateKey:
+    key = parse_private_key(authority.key, "the authority's key")
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError("the authority's key is no EC key; renew the certificate with your own tools")
     return key
 
 
-def private_key(pem: bytes, what: str) -> PrivateKeyTypes:
-    """The private key in a PEM text. Raises ValueError, which names it as ``what``, if it cannot be read."""
+def parse_private_key(pem: bytes, what: str) -> PrivateKeyTypes:
+    """Parse the private key in a PEM text. If it cannot be read, raise a ValueError that refers to it as ``what``."""
     try:
         return load_pem_private_key(pem, password=None)
     except TypeError:
@@ -150,64 +167,72 @@ def private_key(pem: bytes, what: str) -> PrivateKeyTypes:
         raise ValueError(f"{what} is no private key in PEM") from None
 
 
-def write_authority(directory: Path, authority: KeyPair) -> None:
+def write_authority_files(directory: Path, authority: KeyPair) -> None:
     """Write `ca.crt` (0644) and `ca.key` (0600). Keep the key off the nodes: with it, anyone can add members.
 
     Raises FileExistsError if either exists.
     """
-    write_private(directory / "ca.key", authority.key)
-    write_private(directory / AUTHORITY, authority.certificate, mode=0o644)
+    write_private_file(directory / "ca.key", authority.key)
+    write_private_file(directory / AUTHORITY, authority.certificate, mode=0o644)
 
 
-def write_node(directory: Path, authority_certificate: bytes, node: KeyPair) -> Credentials:
+def write_node_certificates(directory: Path, authority_certificate: bytes, node: KeyPair) -> Credentials:
     """Write a node's certificates, `ca.crt` and `node.crt` (0644). The caller encrypts the key and stores it.
 
     Raises FileExistsError if either exists.
     """
-    write_private(directory / NODE, node.certificate, mode=0o644)
-    write_private(directory / AUTHORITY, authority_certificate, mode=0o644)
+    write_private_file(directory / NODE, node.certificate, mode=0o644)
+    write_private_file(directory / AUTHORITY, authority_certificate, mode=0o644)
     return Credentials(directory, authority_certificate, node.certificate, node.key)
 
 
-def read_node(directory: Path, key: bytes) -> Credentials:
-    """The credentials in a directory that `write_node` wrote.
+def read_node_credentials(directory: Path, key: bytes) -> Credentials:
+    """Read the credentials in a directory that `write_node_certificates` has written.
 
-    Raises ValueError or OSError if a file holds no certificate, or the key is not that of the node's certificate.
+    Raises ValueError or OSError if a file holds no certificate, or the key does not belong to the node's certificate.
     """
-    found = Credentials(directory, _read(directory / AUTHORITY), _read(directory / NODE), key)
+    found = Credentials(
+        directory, _read_certificate_file(directory / AUTHORITY), _read_certificate_file(directory / NODE), key
+    )
     certified = x509.load_pem_x509_certificate(found.certificate).public_key()
-    if private_key(key, f"the key to {directory / NODE}").public_key() != certified:
+    if parse_private_key(key, f"the key to {directory / NODE}").public_key() != certified:
         raise ValueError(f"{directory / NODE} does not belong to the key beside it")
     return found
 
 
-def _read(file: Path) -> bytes:
+def _read_certificate_file(file: Path) -> bytes:
     content = file.read_bytes()
     try:
-        not_after(content)
+        get_latest_expiry(content)
     except ValueError:
         raise ValueError(f"{file} holds no PEM certificate") from None
     return content
 
 
-def expires_at(certificate: Path) -> int:
-    """When a file of certificates expires, in seconds since 1970: a node's file when the first certificate of its chain
-    does, an authority's file when its last one does. Raises ValueError if it holds none."""
-    end = _end_of_chain if certificate.name == NODE else not_after
+def read_expiry_time(certificate: Path) -> int:
+    """Return when a file of certificates expires, in seconds since 1970.
+
+    A node's file expires with the earliest certificate of its chain, and an authority's file with its latest. Raise
+    ValueError if it holds no certificate.
+    """
+    end = _get_earliest_expiry if certificate.name == NODE else get_latest_expiry
     return int(end(certificate.read_bytes()).timestamp())
 
 
-def usable_until(credentials: Credentials) -> int:
-    """When the certificate or its authority's expires, whichever is first, in seconds since 1970."""
-    return int(min(_end_of_chain(credentials.certificate), not_after(credentials.authority)).timestamp())
+def get_credentials_expiry(credentials: Credentials) -> int:
+    """Return when the node's certificate or its authority's expires, whichever is first, in seconds since 1970."""
+    return int(min(_get_earliest_expiry(credentials.certificate), get_latest_expiry(credentials.authority)).timestamp())
 
 
-def not_after(certificate: bytes) -> datetime:
-    """When a PEM certificate expires; of several, the one that lasts longest. Raises ValueError if there is none."""
+def get_latest_expiry(certificate: bytes) -> datetime:
+    """Return when a PEM certificate expires, or the latest expiry if there are several.
+
+    Raise ValueError if there is none.
+    """
     return max(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(certificate))
 
 
-def _end_of_chain(chain: bytes) -> datetime:
+def _get_earliest_expiry(chain: bytes) -> datetime:
     return min(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(chain))
 
 
@@ -217,37 +242,40 @@ def check_issuer(certificate: bytes, authority: Path) -> None:
     """
     issued, *between = x509.load_pem_x509_certificates(certificate)
     trusted = x509.load_pem_x509_certificates(authority.read_bytes())
-    while not any(_is_issued(issued, by) for by in trusted):
-        issuer = next((each for each in between if _is_issued(issued, each)), None)
+    while not any(_is_issued_by(issued, by) for by in trusted):
+        issuer = next((each for each in between if _is_issued_by(issued, each)), None)
         if issuer is None:
-            known = ", ".join(_name(each.subject) for each in trusted)
+            known = ", ".join(_format_x509_name(each.subject) for each in trusted)
             raise ValueError(
-                f"{authority} trusts {known}, but the certificate is signed by {_name(issued.issuer)} with another "
+                f"{authority} trusts {known}, "
+                f"but the certificate is signed by {_format_x509_name(issued.issuer)} with another "
                 "key, so the other members would refuse it"
             )
         between.remove(issuer)
         issued = issuer
 
 
-def trust_of(credentials: Credentials) -> Trust:
-    """Which authorities these credentials trust, and which of them issued their certificate."""
+def list_trusted_authorities(credentials: Credentials) -> TrustedAuthorities:
+    """List the authorities that these credentials trust, and find the one that issued their certificate."""
     trusted = x509.load_pem_x509_certificates(credentials.authority)
     chain = x509.load_pem_x509_certificates(credentials.certificate)
-    issuer = next((by for each in chain for by in trusted if _is_issued(each, by)), None)
-    return Trust(tuple(sorted({*map(_key_id, trusted)})), None if issuer is None else _key_id(issuer))
+    issuer = next((by for each in chain for by in trusted if _is_issued_by(each, by)), None)
+    return TrustedAuthorities(
+        tuple(sorted({*map(_compute_key_id, trusted)})), None if issuer is None else _compute_key_id(issuer)
+    )
 
 
-def authority_id(certificate: bytes) -> str:
-    """How `Trust` names the authority with this PEM certificate."""
-    return _key_id(x509.load_pem_x509_certificate(certificate))
+def compute_authority_id(certificate: bytes) -> str:
+    """Compute the id by which `TrustedAuthorities` names the authority with this PEM certificate."""
+    return _compute_key_id(x509.load_pem_x509_certificate(certificate))
 
 
-def _key_id(certificate: x509.Certificate) -> str:
+def _compute_key_id(certificate: x509.Certificate) -> str:
     key = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    return digest_hex("authority", key)[:32]
+    return compute_hex_digest("authority", key)[:32]
 
 
-def _is_issued(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
+def _is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(issuer)
     except (ValueError, TypeError, InvalidSignature):  # another name, a kind of key that cannot sign, another key
@@ -255,11 +283,11 @@ def _is_issued(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
     return True
 
 
-def _name(name: x509.Name) -> str:
+def _format_x509_name(name: x509.Name) -> str:
     return name.rfc4514_string()
 
 
-def _builder(
+def _create_certificate_builder(
     subject: x509.Name,
     issuer: x509.Name,
     public_key: ec.EllipticCurvePublicKey,
@@ -278,7 +306,7 @@ def _builder(
     )
 
 
-def _sign(
+def _sign_certificate(
     builder: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey, issuer_key: ec.EllipticCurvePrivateKey
 ) -> KeyPair:
     issued = builder.add_extension(
@@ -290,7 +318,7 @@ def _sign(
     )
 
 
-def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
+def _build_key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not signs_certificates,
         key_cert_sign=signs_certificates,
@@ -304,5 +332,5 @@ def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _common_name(text: str) -> x509.Name:
+def _build_common_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])

@@ -1,7 +1,9 @@
-"""Who owns a node's files. Operators often run commands as root, while the node runs as a user of its own.
+"""Manages the ownership of a node's files.
 
-A file that root makes for a node gets the node's user as its owner. If the process still may not open a file, the
-message names its owner and the command that changes it.
+Operators often run commands as root, while the node runs as a user of its own.
+
+A file that root creates for a node gets the node's user as its owner. If the process still may not open a file, the
+message names the file's owner and the command that changes it.
 """
 
 from __future__ import annotations
@@ -15,57 +17,64 @@ from pwd import getpwuid
 from shlex import quote
 
 
-def give(path: Path, like: os.stat_result) -> None:
+def copy_ownership(path: Path, like: os.stat_result) -> None:
     """Give a file the owner and group of another, as far as this process may: only root can change an owner."""
     with suppress(OSError):
         os.chown(path, like.st_uid if os.geteuid() == 0 else -1, like.st_gid, follow_symlinks=False)
 
 
-def give_all(paths: Iterable[Path], directory: Path) -> None:
+def chown_to_directory_owner(paths: Iterable[Path], directory: Path) -> None:
     """If this process is root, give its files at and below `paths` to the owner of a directory."""
     if os.geteuid() != 0 or not directory.exists():
         return
     like = directory.stat()
     for top in paths:
         with suppress(OSError):  # a file has gone, or its file system is damaged
-            for path in _tree(top):
+            for path in _walk_tree(top):
                 if path.lstat().st_uid == 0:
-                    give(path, like)
+                    copy_ownership(path, like)
 
 
-def refusal(path: Path, home: Path) -> str:
-    """Why this process may not use `path`, a file or directory in the node's directory `home`, and what to do."""
-    barred = (each for each in reversed(path.parents) if not _may(each, os.X_OK))
-    closed = next(barred, None) or next((each for each in _tree(path) if not _may(each, os.R_OK | os.W_OK)), path)
+def explain_permission_error(path: Path, home: Path) -> str:
+    """Explain why this process may not use `path`, a file or directory in the node's directory `home`, and what to
+    do about it.
+    """
+    barred = (each for each in reversed(path.parents) if not _has_access(each, os.X_OK))
+    closed = next(barred, None) or next(
+        (each for each in _walk_tree(path) if not _has_access(each, os.R_OK | os.W_OK)), path
+    )
     me, owner = os.geteuid(), closed.lstat().st_uid
-    user, reason = _user(me), f"{closed} belongs to {_user(owner)}, and {_user(me)} may not use it"
+    user, reason = (
+        _get_user_name(me),
+        f"{closed} belongs to {_get_user_name(owner)}, and {_get_user_name(me)} may not use it",
+    )
     if closed in home.parents:
         return f"{reason}: let {user} enter it, or move {home} elsewhere"
     if owner == me:
         return f"{reason}: chmod -R u+rwX {quote(str(home))}"
     if (host := home.stat().st_uid) not in (0, me):
-        return f"{reason}: run this as {_user(host)}, to whom {home} belongs"
-    return f"{reason}: as root, run chown -R {user}:{_group(os.getegid())} {quote(str(home))}"
+        return f"{reason}: run this as {_get_user_name(host)}, to whom {home} belongs"
+    return f"{reason}: as root, run chown -R {user}:{_get_group_name(os.getegid())} {quote(str(home))}"
 
 
-def _tree(path: Path) -> Iterator[Path]:
+def _walk_tree(path: Path) -> Iterator[Path]:
     yield path
     yield from path.rglob("*")
 
 
-def _may(path: Path, mode: int) -> bool:
-    """Whether this process may use an existing file so."""
+def _has_access(path: Path, mode: int) -> bool:
+    """Return whether this process has the given access to an existing file."""
     return os.access(path, mode, effective_ids=os.access in os.supports_effective_ids)
 
 
-def _user(uid: int) -> str:
+def _get_user_name(uid: int) -> str:
     try:
         return getpwuid(uid).pw_name
     except KeyError:
         return str(uid)
 
 
-def _group(gid: int) -> str:
+def _get_group_name(gid: int) -> str:
     try:
         return getgrgid(gid).gr_name
     except KeyError:

@@ -21,63 +21,66 @@ from cluster.security import certificates, tls
 from cluster.security.tls import Credentials
 
 DAY_SECONDS = 86_400
-WARNING_DAYS = 30
-BETWEEN_FILES_SECONDS = 1.0
-"""How long a start waits for the second file of a renewal."""
+EXPIRY_WARNING_DAYS = 30
+RENEWAL_RETRY_DELAY_SECONDS = 1.0
+"""A starting node waits this long for the second file of a renewal."""
 
 T = TypeVar("T")
 _log = structlog.get_logger(__name__)
 
 
-async def starting_credentials(load: Callable[[], T], clock: Clock) -> T:
+async def load_credentials_with_retry(load: Callable[[], T], clock: Clock) -> T:
     """Load the credentials at a start. If that fails, try once more: a renewal may have written only one of its two
     files so far. The error of the second try is raised."""
     try:
         return load()
     except Exception:
-        await clock.sleep(BETWEEN_FILES_SECONDS)
+        await clock.sleep(RENEWAL_RETRY_DELAY_SECONDS)
     return load()
 
 
-class Renewal:
-    """The certificate of one node.
+class NodeCertificateReloader:
+    """Reloads one node's certificate when its files change, and warns before it expires.
 
     Args:
-        load: reads the files anew. Raises an exception whose text says what is wrong with them.
-        files: what `load` reads.
-        in_use: the credentials with which the node's TLS contexts were made, all before the files are watched.
+        load: reads the files again, and raises an exception that says what is wrong with them.
+        files: are the files that `load` reads.
+        in_use: are the credentials with which the node's TLS contexts were created, all before the files are watched.
     """
 
     def __init__(self, load: Callable[[], Credentials], files: tuple[Path, ...], in_use: Credentials, clock: Clock):
         self._load, self._in_use, self._clock = load, in_use, clock
-        self.watch = FileWatch(lambda: files, self._renew, clock, what="renewed certificate")
+        self.watch = FileWatch(lambda: files, self._reload_certificate, clock, what="renewed certificate")
         self._newest = in_use
-        self.expires_at = certificates.usable_until(in_use)
+        self.expires_at = certificates.get_credentials_expiry(in_use)
         """When the certificate or its authority's expires, whichever is first, in seconds since 1970."""
-        self.trust = certificates.trust_of(in_use)
+        self.trust = certificates.list_trusted_authorities(in_use)
 
-    def _renew(self) -> None:
+    def _reload_certificate(self) -> None:
         found = self._load()
         if found == self._newest:
             return
         certificates.check_issuer(found.certificate, found.directory / certificates.AUTHORITY)
-        trust = certificates.trust_of(found)
+        trust = certificates.list_trusted_authorities(found)
         withdrawn = sorted({*self.trust.authorities} - {*trust.authorities})
-        tls.renew(self._in_use, found, withdraws=bool(withdrawn))
-        self._newest, self.expires_at, self.trust = found, certificates.usable_until(found), trust
+        tls.renew_contexts(self._in_use, found, withdraws=bool(withdrawn))
+        self._newest, self.expires_at, self.trust = found, certificates.get_credentials_expiry(found), trust
         if withdrawn:
             _log.info("certificate authority no longer trusted; members connect again", authorities=withdrawn)
         _log.info("renewed certificate taken", expires_in_days=self.days_left)
 
     @property
     def days_left(self) -> int:
-        """Whole days until the certificate expires; negative afterwards."""
+        """Return the whole days until the certificate expires. The number is negative once it has expired."""
         return int((self.expires_at - self._clock.wall_us() / 1e6) // DAY_SECONDS)
 
-    def trouble(self) -> str | None:
-        """A warning while the files on the disk cannot be used, and from 30 days before the certificate expires."""
+    def describe_problem(self) -> str | None:
+        """Return a warning if the files on disk cannot be used, or the certificate expires within 30 days.
+
+        Otherwise return None.
+        """
         days = self.days_left
-        if self.watch.trouble or days > WARNING_DAYS:
-            return self.watch.trouble
+        if self.watch.reload_problem or days > EXPIRY_WARNING_DAYS:
+            return self.watch.reload_problem
         when = f"expires in {days} days" if days >= 0 else "has expired, so the other members refuse this node"
         return f"its certificate {when}: swoosh certs renew"

@@ -1,11 +1,12 @@
-"""Secrets on disk (Brief §9): stored only as AGE-encrypted files, decrypted when the node starts, and never written out
-again.
+"""Handles secrets on disk (Brief §9).
 
-A node has one identity: the private half of an X25519 key in the format of `age-keygen`. It is in a file that only the
-node's user may read, or behind a descriptor (`/dev/fd/3`) that a supervisor opens. The descriptor must refer to a file,
-since a node may restart itself and read it again. All other secrets (signing key, certificate key, tokens, passwords)
-are encrypted to this identity and to a second one that is kept offline. The format is age-encryption.org/v1, so the
-program `age` can read and write these files too.
+They are stored only as AGE-encrypted files, decrypted when the node starts, and never written out again.
+
+A node has one identity, which is the private half of an X25519 key in the format of `age-keygen`. It is in a file that
+only the node's user may read, or behind a descriptor (`/dev/fd/3`) that a supervisor opens. The descriptor must refer
+to a file, since a node may restart itself and read it again. All other secrets (signing key, certificate key, tokens,
+passwords) are encrypted to this identity and to a second one that is kept offline. The format is age-encryption.org/v1,
+so the program `age` can read and write these files too.
 
 An error must never contain a secret or a part of one. It names the file by its path.
 
@@ -27,17 +28,17 @@ from pyrage import x25519
 from cluster.security import owners
 from swoosh import text as text_file
 
-SUFFIX = ".age"
-_BEGINNINGS = (b"age-encryption.org/v1", b"-----BEGIN AGE ENCRYPTED FILE-----")
-_OTHERS = stat.S_IRWXG | stat.S_IRWXO
+AGE_FILE_SUFFIX = ".age"
+_AGE_FILE_HEADERS = (b"age-encryption.org/v1", b"-----BEGIN AGE ENCRYPTED FILE-----")
+_GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO
 
 
 class SecretError(Exception):
     """A secret cannot be read. The text names the file, the reason and the remedy."""
 
 
-class Secret(str):
-    """A text that is hidden in `repr`, so that it does not appear in logs or tracebacks by accident."""
+class SecretString(str):
+    """Holds a string that is hidden in `repr`, so that it does not appear in logs or tracebacks by accident."""
 
     __slots__ = ()
 
@@ -57,7 +58,7 @@ class Vault:
     path: Path
     handed_over: bool = False
 
-    def open(self, path: Path) -> bytes:
+    def decrypt_file(self, path: Path) -> bytes:
         """Decrypt a file.
 
         Raises:
@@ -66,39 +67,41 @@ class Vault:
         try:
             data = path.read_bytes()
         except PermissionError:
-            raise SecretError(f"{path}: Permission denied; {owners.refusal(path, path.parent)}") from None
+            raise SecretError(
+                f"{path}: Permission denied; {owners.explain_permission_error(path, path.parent)}"
+            ) from None
         except OSError as error:
             raise SecretError(f"{path}: {error.strerror}") from None
-        if not data.startswith(_BEGINNINGS):
+        if not data.startswith(_AGE_FILE_HEADERS):
             raise SecretError(f"{path} is not encrypted; encrypt it: swoosh keys seal {quote(str(path))}")
         try:
-            return pyrage.decrypt(data, [self._identity()])
+            return pyrage.decrypt(data, [self._load_identity()])
         except pyrage.DecryptError as error:
             rotated = "; restart the node if `swoosh keys rotate` has changed its identity" if self.handed_over else ""
             raise SecretError(f"{path} cannot be opened with the identity in {self.path}: {error}{rotated}") from None
 
-    def text(self, path: Path) -> Secret:
+    def decrypt_text_file(self, path: Path) -> SecretString:
         """Decrypt a file as text, without surrounding white space."""
         try:
-            return Secret(text_file.decode(self.open(path)).strip())
+            return SecretString(text_file.decode_text_file(self.decrypt_file(path)).strip())
         except ValueError as error:
             raise SecretError(f"{path}: {error}") from None
 
-    def recipient(self) -> str:
-        """The recipient to encrypt to, so that this identity can decrypt.
+    def read_recipient(self) -> str:
+        """Return the public recipient for which files must be encrypted so that this identity can decrypt them.
 
         Raises:
             SecretError: there is no identity.
         """
-        return str(self._identity().to_public())
+        return str(self._load_identity().to_public())
 
-    def _identity(self) -> x25519.Identity:
+    def _load_identity(self) -> x25519.Identity:
         try:
             with self.path.open("rb") as file:
                 status = os.fstat(file.fileno())
                 if file.seekable():  # on macOS, opening /dev/fd/N again does not rewind it
                     file.seek(0)
-                lines = text_file.decode(file.read()).splitlines()
+                lines = text_file.decode_text_file(file.read()).splitlines()
         except OSError as error:
             raise SecretError(
                 f"{self.path}: {error.strerror}; it must hold the identity that decrypts secrets"
@@ -106,7 +109,9 @@ class Vault:
         except ValueError:
             raise SecretError(f"{self.path} holds no AGE identity") from None
         is_mounted = self.handed_over or status.st_uid != os.geteuid()
-        if stat.S_ISREG(status.st_mode) and status.st_mode & (stat.S_IRWXO if is_mounted else _OTHERS):
+        if stat.S_ISREG(status.st_mode) and status.st_mode & (
+            stat.S_IRWXO if is_mounted else _GROUP_AND_OTHER_PERMISSIONS
+        ):
             raise SecretError(f"{self.path} is readable by others: chmod 600 {quote(str(self.path))}")
         keys = [line.strip() for line in lines if line.strip() and not line.startswith("#")]
         if len(keys) != 1:
@@ -117,19 +122,19 @@ class Vault:
             raise SecretError(f"{self.path} holds no AGE identity (AGE-SECRET-KEY-1…)") from None
 
 
-def is_sealed(path: Path) -> bool:
-    """Whether a file is encrypted."""
-    return path.read_bytes().startswith(_BEGINNINGS)
+def is_encrypted_file(path: Path) -> bool:
+    """Return whether a file is AGE-encrypted."""
+    return path.read_bytes().startswith(_AGE_FILE_HEADERS)
 
 
-def new_identity() -> tuple[bytes, str]:
-    """Create an identity. Returns the content of its file, and its recipient."""
+def generate_identity() -> tuple[bytes, str]:
+    """Generate an AGE identity. Return the content of its file, and its recipient."""
     identity = x25519.Identity.generate()
     recipient = str(identity.to_public())
     return f"# public key: {recipient}\n{identity}\n".encode(), recipient
 
 
-def seal(plain: bytes, recipients: Sequence[str]) -> bytes:
+def encrypt_for_recipients(plain: bytes, recipients: Sequence[str]) -> bytes:
     """Encrypt to all recipients, as text. Each of them can decrypt it alone.
 
     Raises:
@@ -141,14 +146,14 @@ def seal(plain: bytes, recipients: Sequence[str]) -> bytes:
         raise SecretError(f"recipients: {error}; expected age1…") from None
 
 
-def recipients_in(path: Path) -> list[str]:
+def read_recipients_file(path: Path) -> list[str]:
     """Read recipients from a file, one per line, as `age -R` does.
 
     Raises:
         SecretError: the file cannot be read, or has no recipient.
     """
     try:
-        lines = [line.strip() for line in text_file.decode(path.read_bytes()).splitlines()]
+        lines = [line.strip() for line in text_file.decode_text_file(path.read_bytes()).splitlines()]
     except (OSError, ValueError) as error:
         raise SecretError(f"{path}: {error}") from None
     found = [line for line in lines if line and not line.startswith("#")]
@@ -157,7 +162,7 @@ def recipients_in(path: Path) -> list[str]:
     return found
 
 
-def write_private(path: Path, data: bytes, mode: int = 0o600) -> None:
+def write_private_file(path: Path, data: bytes, mode: int = 0o600) -> None:
     """Create a file with its final mode, so that others can never read a secret. If it cannot be written, none stays.
 
     Raises:

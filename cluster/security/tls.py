@@ -1,8 +1,8 @@
-"""Mutual TLS between members: the contexts, and the member that a certificate identifies.
+"""Sets up mutual TLS between members, and determines which member a certificate identifies.
 
 Every connection to a peer port uses TLS 1.3 with a certificate on both sides, issued by the cluster's own authority
-(`certificates`). A member is identified only by the single DNS name in its certificate, `<node>.<cluster_id>`, never by
-its address or by what its messages claim.
+(`certificates`). A member is identified only by the single DNS name in its certificate, `<node>.<cluster_id>`, and
+never by its address or by what its messages claim.
 
 This module must never offer a weaker mode: no older protocol, no optional certificate, no public trust store.
 """
@@ -17,12 +17,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
-RAFT_PROTOCOL = "swoosh-raft/1"
-"""ALPN (RFC 7301) name of the consensus stream."""
-HTTP_PROTOCOL = "http/1.1"
-"""ALPN name of forwarded requests and snapshots."""
+RAFT_ALPN_PROTOCOL = "swoosh-raft/1"
+"""The consensus stream uses this ALPN name (RFC 7301)."""
+HTTP_ALPN_PROTOCOL = "http/1.1"
+"""Forwarded requests and snapshots use this ALPN name."""
 
-_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", re.ASCII)
+_DNS_LABEL_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", re.ASCII)
 
 
 class PeerNameError(ValueError):
@@ -30,7 +30,7 @@ class PeerNameError(ValueError):
 
 
 class PeerName(NamedTuple):
-    """A member of a cluster, as named in its certificate. Each part is one lower-case DNS label (RFC 1035 §2.3.1)."""
+    """Names a member of a cluster as its certificate does. Each part is one lower-case DNS label (RFC 1035 §2.3.1)."""
 
     node: str
     cluster_id: str
@@ -40,17 +40,22 @@ class PeerName(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Raises PeerNameError unless `text` is two labels of 1..63 characters joined by a dot."""
+        """Parse `<node>.<cluster_id>`.
+
+        Raise PeerNameError unless `text` is two labels of 1 to 63 characters joined by a dot.
+        """
         labels = text.split(".")
-        if len(labels) != 2 or not all(_LABEL.fullmatch(label) for label in labels):
+        if len(labels) != 2 or not all(_DNS_LABEL_PATTERN.fullmatch(label) for label in labels):
             raise PeerNameError(
                 f"{text[:140]!r} is not <node>.<cluster_id>: use 1 to 63 of a-z, 0-9 and inner hyphens in each part"
             )
         return cls(*labels)
 
 
-def peer_name(certificate: Mapping[str, Any] | None) -> PeerName:
-    """The member that a verified certificate identifies, given as `SSLObject.getpeercert()` returns it.
+def extract_peer_name(certificate: Mapping[str, Any] | None) -> PeerName:
+    """Return the member that a verified certificate identifies.
+
+    The certificate is given as `SSLObject.getpeercert()` returns it.
 
     Raises PeerNameError unless the certificate has exactly one name: with several, its holder could choose an identity.
     """
@@ -62,35 +67,43 @@ def peer_name(certificate: Mapping[str, Any] | None) -> PeerName:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The credentials of one node, all PEM: the trusted authority, its own certificate, and the certificate's key.
+    """Holds one node's credentials as PEM: the trusted authority, its own certificate, and the certificate's key.
 
-    They are what the files in `directory` held when they were read. A renewal may replace the files at any moment.
+    They are the contents of the files in `directory` at the time they were read. A renewal may replace the files at any
+    moment.
     """
 
     directory: Path
     authority: bytes
     certificate: bytes
     key: bytes = field(repr=False)
-    contexts: list["MemberContext"] = field(default_factory=list, repr=False, compare=False)
-    """The contexts that were made with these credentials; `renew` gives them new ones."""
+    contexts: list["MemberTlsContext"] = field(default_factory=list, repr=False, compare=False)
+    """Lists the TLS contexts that were created with these credentials. `renew_contexts` gives them new credentials."""
 
 
-class MemberContext(ssl.SSLContext):
-    """A context for connections between members, whose credentials can be exchanged.
+class MemberTlsContext(ssl.SSLContext):
+    """Provides TLS for connections between members, with credentials that can be replaced.
 
-    OpenSSL cannot take an authority out of a context, and asyncio keeps the one that a port was opened with. So after
-    a renewal, this object passes each new connection on to a newer context.
+    OpenSSL cannot remove an authority from a context, and asyncio keeps the context that a port was opened with. So
+    after a renewal, this object passes each new connection on to a newer context.
     """
 
     _protocols: Sequence[str]
-    _newest: "MemberContext"
-    _since_withdrawal: list["MemberContext"]
+    _newest: "MemberTlsContext"
+    _since_withdrawal: list["MemberTlsContext"]
     on_withdrawal: list[Callable[[], None]]
-    """Called when an authority is no longer trusted. Each closes the connections that its owner has made so far."""
+    """These callbacks run when an authority is no longer trusted.
+
+    Each closes the connections that its owner has made so far.
+    """
 
     @classmethod
-    def of(cls, side: Any, credentials: Credentials, protocols: Sequence[str]) -> Self:
-        """``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raises OSError as `load_key`."""
+    def from_credentials(cls, side: Any, credentials: Credentials, protocols: Sequence[str]) -> Self:
+        """Create a context from a node's credentials.
+
+        ``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raise OSError as `load_certificate_and_key`
+        does.
+        """
         context = cls(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.verify_mode = ssl.CERT_REQUIRED
@@ -100,7 +113,7 @@ class MemberContext(ssl.SSLContext):
             # A resumed session would skip the certificate check, but the certificate may have expired or been replaced.
             context.num_tickets = 0
         context.load_verify_locations(cadata=credentials.authority.decode("ascii", "ignore"))  # all else is comment
-        load_key(context, credentials.certificate, credentials.key)
+        load_certificate_and_key(context, credentials.certificate, credentials.key)
         context._protocols, context._newest, context._since_withdrawal = protocols, context, [context]
         context.on_withdrawal = []
         return context
@@ -109,64 +122,71 @@ class MemberContext(ssl.SSLContext):
         """Begin a connection, with the newest credentials. Event loops make all their connections this way."""
         return ssl.SSLContext.wrap_bio(self._newest, *arguments, **options)
 
-    def is_outdated(self, connection: ssl.SSLObject) -> bool:
-        """Whether an authority was withdrawn after this connection began, so that its handshake proves nothing."""
+    def is_connection_outdated(self, connection: ssl.SSLObject) -> bool:
+        """Return whether an authority was withdrawn after this connection began, so that its handshake proves
+        nothing.
+        """
         return connection.context not in self._since_withdrawal
 
-    def successor(self, credentials: Credentials) -> Self:
-        """A context like this one, with other credentials. Raises OSError as `load_key`."""
-        return self.of(self.protocol, credentials, self._protocols)
+    def create_successor(self, credentials: Credentials) -> Self:
+        """Create a context like this one with other credentials. Raise OSError as `load_certificate_and_key` does."""
+        return self.from_credentials(self.protocol, credentials, self._protocols)
 
-    def pass_on_to(self, successor: "MemberContext", *, withdraws: bool) -> None:
-        """Have new connections use ``successor``. If that ``withdraws`` an authority, the earlier ones are closed."""
+    def switch_to_successor(self, successor: "MemberTlsContext", *, withdraws: bool) -> None:
+        """Make new connections use ``successor``. If that ``withdraws`` an authority, close the earlier connections."""
         self._newest = successor
         self._since_withdrawal = [successor] if withdraws else [*self._since_withdrawal, successor]
         for close in self.on_withdrawal if withdraws else ():
             close()
 
 
-class PeerContext(MemberContext):
-    """The context of the peer port. `peer_port.peer_id` recognises requests to the peer port by this type."""
+class PeerPortTlsContext(MemberTlsContext):
+    """Marks the TLS context of the peer port. `peer_port.peer_id` recognises requests to the peer port by this type."""
 
 
-def server_context(credentials: Credentials) -> PeerContext:
-    """The context for accepting connections from members, with both protocols of the peer port.
+def create_server_context(credentials: Credentials) -> PeerPortTlsContext:
+    """Create the context for accepting connections from members, with both protocols of the peer port.
 
-    Raises OSError as `load_key`.
+    Raises OSError as `load_certificate_and_key` does.
     """
-    context = PeerContext.of(ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_PROTOCOL, HTTP_PROTOCOL])
+    context = PeerPortTlsContext.from_credentials(
+        ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL]
+    )
     credentials.contexts.append(context)
     return context
 
 
-def client_context(credentials: Credentials, protocol: str) -> MemberContext:
-    """The context for connecting to a member with `protocol`. Pass `server_hostname=str(PeerName(...))` with each
-    connection.
+def create_client_context(credentials: Credentials, protocol: str) -> MemberTlsContext:
+    """Create the context for connecting to a member with `protocol`.
 
-    Raises OSError as `load_key`.
+    Pass `server_hostname=str(PeerName(...))` with each connection.
+
+    Raises OSError as `load_certificate_and_key` does.
     """
-    context = MemberContext.of(ssl.PROTOCOL_TLS_CLIENT, credentials, [protocol])
+    context = MemberTlsContext.from_credentials(ssl.PROTOCOL_TLS_CLIENT, credentials, [protocol])
     credentials.contexts.append(context)
     return context
 
 
-def renew(in_use: Credentials, renewed: Credentials, *, withdraws: bool) -> None:
-    """Have new connections use the renewed credentials. If they lack an authority that was trusted so far, say that
-    this ``withdraws`` it: all connections are then closed, and members connect again.
+def renew_contexts(in_use: Credentials, renewed: Credentials, *, withdraws: bool) -> None:
+    """Make new connections use the renewed credentials.
 
-    Raises OSError as `load_key`, and then changes nothing.
+    Pass ``withdraws`` if they lack an authority that was trusted so far: all connections are then closed, and members
+    connect again.
+
+    Raises OSError as `load_certificate_and_key` does, and then changes nothing.
     """
-    successors = [context.successor(renewed) for context in in_use.contexts]
+    successors = [context.create_successor(renewed) for context in in_use.contexts]
     for context, successor in zip(in_use.contexts, successors, strict=True):
-        context.pass_on_to(successor, withdraws=withdraws)
+        context.switch_to_successor(successor, withdraws=withdraws)
 
 
-def load_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+def load_certificate_and_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
     """Load a certificate and its key from memory.
 
     Raises OSError if one is not PEM or is far too long, or if they do not belong together.
     """
-    with _as_file(certificate) as certfile, _as_file(key) as keyfile:
+    with _expose_as_pipe(certificate) as certfile, _expose_as_pipe(key) as keyfile:
         try:
             context.load_cert_chain(certfile, keyfile)
         except OSError as error:
@@ -179,8 +199,11 @@ def load_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
 
 
 @contextmanager
-def _as_file(content: bytes) -> Iterator[str]:
-    """The ssl library reads keys only from files, so it gets a pipe, which never reaches a disk."""
+def _expose_as_pipe(content: bytes) -> Iterator[str]:
+    """Yield the path of a pipe with this content.
+
+    The ssl library reads keys only from files, and a pipe never reaches a disk.
+    """
     reader, writer = os.pipe()
     try:
         with open(writer, "wb", buffering=0) as file:

@@ -1,6 +1,6 @@
-"""The ways in which a webhook proves that it comes from a forge, by the secret that both share.
+"""Verifies that a webhook comes from a forge, by the secret that both share.
 
-The timestamp is not checked: a repeated delivery gets its first answer, so a replay has no effect.
+The timestamp is not checked. A repeated delivery gets the same response as the first, so a replay has no effect.
 """
 
 from __future__ import annotations
@@ -12,75 +12,82 @@ from collections.abc import Mapping
 
 from swoosh.errors import Malformed
 
-_SIGNING = "whsec_"
+_SIGNING_TOKEN_PREFIX = "whsec_"
 
 
-class Seal(ABC):
-    """Checks what is ``shown`` in a ``header`` of a webhook against its body, which is passed in pieces."""
+class WebhookVerifier(ABC):
+    """Checks the signature or token in a ``header`` of a webhook against its body, which is passed in chunks.
+
+    ``shown`` is the header's value.
+    """
 
     def __init__(self, secret: str, headers: Mapping[str, str], header: str) -> None:
         self.header, self.shown, self._secret = header, headers.get(header, ""), secret
         self._mac = hmac.new(secret.encode(), digestmod="sha256")
 
-    def take(self, piece: bytes) -> None:
-        """The next piece of the body."""
+    def add_body_chunk(self, piece: bytes) -> None:
+        """Add the next chunk of the body."""
         self._mac.update(piece)
 
     @abstractmethod
-    def holds(self) -> bool:
-        """Whether the signature or token is valid. Call it after the last piece of the body."""
+    def is_valid(self) -> bool:
+        """Return whether the signature or token is valid. Call this after the last chunk of the body."""
 
 
-class SharedToken(Seal):
-    """The secret itself."""
+class SharedTokenVerifier(WebhookVerifier):
+    """Verifies a header that contains the secret itself."""
 
-    def holds(self) -> bool:
-        return hmac.compare_digest(_bytes(self.shown), self._secret.encode())
+    def is_valid(self) -> bool:
+        return hmac.compare_digest(_encode_header(self.shown), self._secret.encode())
 
 
-class HexSignature(Seal):
-    """The HMAC-SHA256 of the body in hexadecimal digits, after a prefix."""
+class HexSignatureVerifier(WebhookVerifier):
+    """Verifies a header that contains a prefix and the HMAC-SHA256 of the body in hex digits."""
 
     def __init__(self, secret: str, headers: Mapping[str, str], header: str, prefix: str = "") -> None:
         super().__init__(secret, headers, header)
         self._prefix = prefix
 
-    def holds(self) -> bool:
-        return hmac.compare_digest(_bytes(self.shown), f"{self._prefix}{self._mac.hexdigest()}".encode())
+    def is_valid(self) -> bool:
+        return hmac.compare_digest(_encode_header(self.shown), f"{self._prefix}{self._mac.hexdigest()}".encode())
 
 
-class StandardSignature(Seal):
-    """The HMAC-SHA256 of the delivery's id, its time and the body: https://www.standardwebhooks.com"""
+class StandardWebhookVerifier(WebhookVerifier):
+    """Verifies the HMAC-SHA256 of the delivery's id, its time and the body, as https://www.standardwebhooks.com
+    specifies.
+    """
 
     def __init__(self, secret: str, headers: Mapping[str, str]) -> None:
         super().__init__(secret, headers, "webhook-signature")
         before = f"{headers.get('webhook-id', '')}.{headers.get('webhook-timestamp', '')}."
-        self._mac = hmac.new(signing_key(secret), _bytes(before), "sha256")
+        self._mac = hmac.new(decode_signing_key(secret), _encode_header(before), "sha256")
 
-    def holds(self) -> bool:
+    def is_valid(self) -> bool:
         expected = b"v1," + b64encode(self._mac.digest())
-        return any(hmac.compare_digest(_bytes(each), expected) for each in self.shown.split())
+        return any(hmac.compare_digest(_encode_header(each), expected) for each in self.shown.split())
 
 
 def is_signing_token(secret: str) -> bool:
-    """Whether a secret is meant for a ``StandardSignature``."""
-    return secret.startswith(_SIGNING)
+    """Return whether a secret is meant for a ``StandardWebhookVerifier``."""
+    return secret.startswith(_SIGNING_TOKEN_PREFIX)
 
 
-def signing_key(secret: str) -> bytes:
-    """The key in a signing token; the secret itself if it is none.
+def decode_signing_key(secret: str) -> bytes:
+    """Decode the key in a signing token. Return the bytes of the secret itself if it is not a signing token.
 
     Raises:
-        Malformed: it is damaged.
+        Malformed: the signing token is damaged.
     """
     if not is_signing_token(secret):
         return secret.encode()
     try:
-        return b64decode(secret.removeprefix(_SIGNING), validate=True)
+        return b64decode(secret.removeprefix(_SIGNING_TOKEN_PREFIX), validate=True)
     except ValueError:
-        raise Malformed(f"a signing token is {_SIGNING} and base64; copy it again from the forge") from None
+        raise Malformed(
+            f"a signing token is {_SIGNING_TOKEN_PREFIX} and base64; copy it again from the forge"
+        ) from None
 
 
-def _bytes(text: str) -> bytes:
-    """A header as it was sent."""
+def _encode_header(text: str) -> bytes:
+    """Encode a header's value to the bytes that were sent."""
     return text.encode(errors="surrogateescape")

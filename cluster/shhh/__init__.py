@@ -1,5 +1,7 @@
-"""SHHH: what may not be said here. Rules, the policy that judges them, and the scanner that finds and removes.
+"""Implements SHHH, the secret scanner: its rules, the policy that says what to do with findings, and the scanner that
+finds and redacts secrets.
 
-Values in, findings out: nothing in here reads a file, keeps what it has seen, or hands on a value that it found. The
-rules are SWOOSH's own (docs/reference/policy.md); findings carry the hash and the place of a value, never the value.
+Values go in and findings come out. The scanner reads no files, remembers nothing that it has seen, and never passes on
+a value that it found. The rules are SWOOSH's own (docs/reference/policy.md). A finding has the hash and the location of
+a value, but never the value.
 """

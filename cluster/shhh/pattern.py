@@ -1,12 +1,14 @@
-"""Patterns that cannot blow up: a row of characters and sets, each with a bounded count.
+"""Compiles secret patterns that cannot backtrack.
 
-A pattern is a part of the regular expressions, and is matched without ever going back: a count takes all it can and
-gives nothing back. So an attempt at one place takes no more steps than the pattern is wide. Attempts are made only
-where the literal letters stand with which every pattern begins, and a pattern may be at most `WIDTH_PER_LETTER` times
-as wide as two such places are apart. Together: at most so many steps for each character of a text, whatever the text.
+A pattern is a sequence of characters and character sets, each with a bounded count.
 
-Groups, alternatives, look-around, back-references and open counts (`*`, `+`) are refused: they are what lets a short
-text cost minutes, and a scan may not be left to a thread or a clock.
+Patterns are a subset of regular expressions, and every count is possessive. So a match attempt at one position takes no
+more steps than the pattern is wide. Attempts are made only where the literal prefix occurs with which every pattern
+begins, and a pattern may be at most `WIDTH_PER_PREFIX_CHAR_MAX` times as wide as two occurrences of its prefix are
+apart. So a scan takes at most that many steps for each character of any text.
+
+Groups, alternatives, look-around, back-references and unbounded counts (`*`, `+`) are refused. They can make a short
+text take minutes, and a scan must not rely on a thread or a timeout.
 """
 
 from __future__ import annotations
@@ -17,35 +19,38 @@ from typing import NamedTuple
 
 from swoosh.errors import Malformed
 
-PREFIX_MIN = 3
-WIDTH_PER_LETTER = 320
+PREFIX_CHARS_MIN = 3
+WIDTH_PER_PREFIX_CHAR_MAX = 320
 PATTERN_CHARS_MAX = 256
 VALUE_CHARS_MIN = 20
-"""The shortest value of a name that is taken for a secret."""
+"""A value that is assigned to a secret's name must have this many characters to count as a secret."""
 
-TOKEN = "[A-Za-z0-9_-]"
-"""What a token is made of, base64url above all: a match inside of one is chance."""
+TOKEN_CHAR_CLASS = "[A-Za-z0-9_-]"
+"""Tokens consist of these characters, above all in base64url. A match in the middle of a token is a coincidence."""
 
-_ITEM = re.compile(
+_PATTERN_ITEM_REGEX = re.compile(
     r"(?P<atom>\\[dws]|\\[^A-Za-z0-9\s]|\[\^?(?:\\.|[^\[\]\\])+\]|[^\\\[\](){}|*+?^$\n])(?P<count>\{\d{1,4}(?:,\d{1,4})?\}|\?)?"
 )
-_SET_OPERATORS = re.compile(r"--|&&|\|\||~~")
-_NAME = re.compile(r"[a-z0-9]{2,32}(?:_[a-z0-9]{1,32}){0,7}")
-_VALUE = rf"(?=[A-Za-z._~+/=-]{{0,63}}+[0-9])[A-Za-z0-9._~+/=-]{{{VALUE_CHARS_MIN},}}+"
-_VALUE_BEGUN = "[A-Za-z0-9._~+/=-]{8}"
-_REST = f"(?:(?<=[A-Za-z0-9]){TOKEN}*+)?"
-"""What is left of a token behind an open end. It stands last and always matches, so it is read once."""
-_ASSIGNED = r"""(?:["'\\]{0,2}+\s{0,4}+(?:=>|:=|[:=])\s{0,4}+|\s{1,4}+)["'\\]{0,2}+"""
+_SET_OPERATORS_REGEX = re.compile(r"--|&&|\|\||~~")
+_SECRET_NAME_REGEX = re.compile(r"[a-z0-9]{2,32}(?:_[a-z0-9]{1,32}){0,7}")
+_SECRET_VALUE_PATTERN = rf"(?=[A-Za-z._~+/=-]{{0,63}}+[0-9])[A-Za-z0-9._~+/=-]{{{VALUE_CHARS_MIN},}}+"
+_PARTIAL_VALUE_PATTERN = "[A-Za-z0-9._~+/=-]{8}"
+_TOKEN_REMAINDER_PATTERN = f"(?:(?<=[A-Za-z0-9]){TOKEN_CHAR_CLASS}*+)?"
+"""Matches the rest of a token after a count of variable length.
+
+It comes last and always matches, so it is read only once.
+"""
+_ASSIGNMENT_PATTERN = r"""(?:["'\\]{0,2}+\s{0,4}+(?:=>|:=|[:=])\s{0,4}+|\s{1,4}+)["'\\]{0,2}+"""
 
 
-class Probe(NamedTuple):
-    """A compiled pattern.
+class CompiledPattern(NamedTuple):
+    """Holds a compiled pattern for one form of secret.
 
     Attributes:
-        prefix: stands literally at its beginning.
-        folds: whether the case of ASCII letters is ignored; then ``prefix`` is in lower case.
-        regex: group 1 is the value.
-        begun: where a value begins that may have been cut.
+        prefix: is the literal text with which the pattern begins.
+        folds: says whether the case of ASCII letters is ignored. If so, ``prefix`` is in lower case.
+        regex: matches the secret, with the value in group 1.
+        begun: matches the start of a value that may have been truncated.
     """
 
     prefix: str
@@ -54,87 +59,92 @@ class Probe(NamedTuple):
     begun: re.Pattern[str]
 
 
-class _Item(NamedTuple):
+class _PatternItem(NamedTuple):
     atom: str
     least: int
     most: int
 
     @property
-    def text(self) -> str:
+    def regex_text(self) -> str:
         if (self.least, self.most) == (1, 1):
             return self.atom
         return self.atom + (f"{{{self.least}}}" if self.least == self.most else f"{{{self.least},{self.most}}}+")
 
     @property
-    def literal(self) -> str | None:
-        """The one character it stands for, if it is one."""
+    def literal_char(self) -> str | None:
+        """Return the single character that this item matches, or None if it is not a literal."""
         if (self.least, self.most) != (1, 1) or self.atom.startswith("[") or self.atom in (".", r"\d", r"\w", r"\s"):
             return None
         return self.atom[-1]
 
 
-def token(pattern: str) -> Probe:
-    """A probe for a value of this form.
+def compile_token_pattern(pattern: str) -> CompiledPattern:
+    """Compile a pattern that matches tokens of this form.
 
-    It matches where a token begins. If its last count is fixed, the token ends there, for a longer one is another; if
-    not, the rest of the token belongs to the value.
+    It matches only at the start of a token. If its last count is fixed, the token must end there, since a longer token
+    is a different one. Otherwise the rest of the token belongs to the value.
 
     Raises:
-        Malformed: not of the form above; the reason names the place.
+        Malformed: the pattern does not have the allowed form. The reason names the position.
     """
-    items = list(_items(pattern))
-    prefix = _prefix(items)
-    if len(prefix) < PREFIX_MIN:
-        raise Malformed(f"pattern {pattern!r}: begin with at least {PREFIX_MIN} literal characters, here {prefix!r}")
-    width, widest = sum(item.most for item in items), WIDTH_PER_LETTER * _period(prefix)
+    items = list(_parse_pattern_items(pattern))
+    prefix = _extract_literal_prefix(items)
+    if len(prefix) < PREFIX_CHARS_MIN:
+        raise Malformed(
+            f"pattern {pattern!r}: begin with at least {PREFIX_CHARS_MIN} literal characters, here {prefix!r}"
+        )
+    width, widest = sum(item.most for item in items), WIDTH_PER_PREFIX_CHAR_MAX * _compute_prefix_period(prefix)
     if width > widest:
         raise Malformed(
             f"pattern {pattern!r}: up to {width} characters wide; {widest} are allowed behind {prefix!r}, "
-            f"{WIDTH_PER_LETTER} for each literal character before these can begin again"
+            f"{WIDTH_PER_PREFIX_CHAR_MAX} for each literal character before these can begin again"
         )
-    before = f"(?<!{TOKEN})" if re.match(r"\w", prefix, re.ASCII) else ""
-    row = "".join(item.text for item in items)
+    before = f"(?<!{TOKEN_CHAR_CLASS})" if re.match(r"\w", prefix, re.ASCII) else ""
+    row = "".join(item.regex_text for item in items)
     fixed = items[-1].least == items[-1].most
-    text = f"{before}({row})(?!{TOKEN})" if fixed else f"{before}({row}{_REST})"
-    return Probe(prefix, False, re.compile(text, re.ASCII), re.compile(before + re.escape(prefix)))
+    text = f"{before}({row})(?!{TOKEN_CHAR_CLASS})" if fixed else f"{before}({row}{_TOKEN_REMAINDER_PATTERN})"
+    return CompiledPattern(prefix, False, re.compile(text, re.ASCII), re.compile(before + re.escape(prefix)))
 
 
-def named(name: str) -> Probe:
-    """A probe for a value that is assigned to something whose name ends in `name`, or follows it.
+def compile_name_pattern(name: str) -> CompiledPattern:
+    """Compile a pattern for a value that is assigned to, or follows, a name that ends in `name`.
 
-    Case, `-` and `_` are ignored. A value is at least `VALUE_CHARS_MIN` token characters, a digit among them.
+    Case, `-` and `_` are ignored. A value has at least `VALUE_CHARS_MIN` token characters, including a digit.
 
     Raises:
-        Malformed: not words of lower-case letters and digits, joined by `_`.
+        Malformed: `name` is not words of lower-case letters and digits, joined by `_`.
     """
-    if not _NAME.fullmatch(name):
+    if not _SECRET_NAME_REGEX.fullmatch(name):
         raise Malformed(f"name {name[:80]!r}: expected words of lower-case letters and digits, joined by _")
     words, flags = name.split("_"), re.ASCII | re.IGNORECASE
-    assigned = "[_-]?+".join(words) + _ASSIGNED
-    return Probe(
-        words[0], True, re.compile(f"{assigned}({_VALUE})", flags), re.compile(f"{assigned}{_VALUE_BEGUN}", flags)
+    assigned = "[_-]?+".join(words) + _ASSIGNMENT_PATTERN
+    return CompiledPattern(
+        words[0],
+        True,
+        re.compile(f"{assigned}({_SECRET_VALUE_PATTERN})", flags),
+        re.compile(f"{assigned}{_PARTIAL_VALUE_PATTERN}", flags),
     )
 
 
-def _items(pattern: str) -> Iterator[_Item]:
+def _parse_pattern_items(pattern: str) -> Iterator[_PatternItem]:
     if not 0 < len(pattern) <= PATTERN_CHARS_MAX:
         raise Malformed(f"pattern {pattern[:80]!r}: 1 to {PATTERN_CHARS_MAX} characters")
     at = 0
     while at < len(pattern):
-        found = _ITEM.match(pattern, at)
-        if found is None or (found["atom"].startswith("[") and _SET_OPERATORS.search(found["atom"])):
+        found = _PATTERN_ITEM_REGEX.match(pattern, at)
+        if found is None or (found["atom"].startswith("[") and _SET_OPERATORS_REGEX.search(found["atom"])):
             raise Malformed(
                 f"pattern {pattern!r}: at {pattern[at : at + 12]!r} expected a character, an escaped one, \\d, \\w, "
                 "\\s, a [set], each with {n}, {m,n} or ? if need be; groups, |, *, + and look-around are not taken"
             )
-        least, most = _count(found["count"])
+        least, most = _parse_repeat_count(found["count"])
         if not 0 <= least <= most or most < 1:
             raise Malformed(f"pattern {pattern!r}: the count {found['count']} is none")
-        yield _Item(found["atom"], least, most)
+        yield _PatternItem(found["atom"], least, most)
         at = found.end()
 
 
-def _count(text: str | None) -> tuple[int, int]:
+def _parse_repeat_count(text: str | None) -> tuple[int, int]:
     if text is None:
         return 1, 1
     if text == "?":
@@ -143,15 +153,15 @@ def _count(text: str | None) -> tuple[int, int]:
     return int(least), int(most or least)
 
 
-def _period(prefix: str) -> int:
-    """How many characters there are at least from one place where it stands to the next."""
+def _compute_prefix_period(prefix: str) -> int:
+    """Return the smallest possible distance between two occurrences of the prefix."""
     return next(apart for apart in range(1, len(prefix) + 1) if prefix.startswith(prefix[apart:]))
 
 
-def _prefix(items: list[_Item]) -> str:
+def _extract_literal_prefix(items: list[_PatternItem]) -> str:
     letters = []
     for item in items:
-        if item.literal is None:
+        if item.literal_char is None:
             break
-        letters.append(item.literal)
+        letters.append(item.literal_char)
     return "".join(letters)

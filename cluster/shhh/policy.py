@@ -1,9 +1,9 @@
-"""A policy: rules, and what is done about what each of them finds.
+"""Defines the scanner's policy, which consists of rules and the action to take on each rule's findings.
 
-A policy is a value with a version and a hash. Five families of secrets are always among its rules; a file adds rules
-of its own and lines that say, by rule or tag and from which severity on, whether a finding is allowed, redacted or
-quarantined. The first line that fits decides, and behind the file's lines stand the built-in ones. A rule that no
-line fits is a mistake and refused, so that nothing is let through because somebody forgot it.
+A policy is a value with a version and a hash. It always includes five built-in families of secrets. A policy file adds
+rules of its own, and verdict lines that say, by rule or tag and from which severity on, whether a finding is allowed,
+redacted or quarantined. The first matching line decides, and the built-in lines come after those of the file. A rule
+that no line matches is refused as a mistake, so that nothing passes because somebody forgot it.
 """
 
 from __future__ import annotations
@@ -15,21 +15,21 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from cluster.shhh.pattern import Probe, named, token
+from cluster.shhh.pattern import CompiledPattern, compile_name_pattern, compile_token_pattern
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 from swoosh.inputs import check_names
 
 PATTERNS_MAX = 32
-VERSION = "built-in"
+BUILT_IN_POLICY_VERSION = "built-in"
 
 Word = Annotated[str, Meta(min_length=1, max_length=limits.NAME_CHARS_MAX)]
 Words = Annotated[tuple[str, ...], Meta(max_length=PATTERNS_MAX)]
 
 
 class Severity(StrEnum):
-    """How bad it is that this value got out, from the least to the worst."""
+    """Says how harmful it is if a value leaks, from the least to the most severe."""
 
     LOW = "low"
     MEDIUM = "medium"
@@ -38,20 +38,24 @@ class Severity(StrEnum):
 
     @property
     def rank(self) -> int:
-        """0 for the least."""
+        """Return the position in the order of severities, with 0 for the least severe."""
         return tuple(Severity).index(self)
 
 
-class Verdict(StrEnum):
-    """What is done: nothing; the value is replaced in what leaves; the request is refused and its project held."""
+class FindingAction(StrEnum):
+    """Says what is done about a finding: nothing, redacting the value from outgoing data, or refusing the request
+    and quarantining its project.
+    """
 
     ALLOW = "allow"
     REDACT = "redact"
     QUARANTINE = "quarantine"
 
 
-class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What is looked for: values of these forms, and what is assigned to names that end so (pattern.py)."""
+class SecretRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Describes one kind of secret to look for: values that match ``patterns``, and values assigned to names that
+    end in one of ``names`` (pattern.py).
+    """
 
     name: Word
     severity: Severity
@@ -59,46 +63,50 @@ class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     names: Words = ()
     tags: Words = ()
 
-    def probes(self) -> Iterator[Probe]:
-        """The rule compiled.
+    def compile_patterns(self) -> Iterator[CompiledPattern]:
+        """Yield the rule's compiled patterns.
 
         Raises:
-            Malformed: a pattern or name of another form.
+            Malformed: a pattern or name has an invalid form.
         """
-        yield from map(token, self.patterns)
-        yield from map(named, self.names)
+        yield from map(compile_token_pattern, self.patterns)
+        yield from map(compile_name_pattern, self.names)
 
 
-class Line(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A verdict for findings of one rule, or of rules with one tag, of at least this severity."""
+class VerdictLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Assigns a verdict to the findings of one rule, or of all rules with one tag, that have at least this severity."""
 
-    verdict: Verdict
+    verdict: FindingAction
     rule: Word | None = None
     tag: Word | None = None
     severity: Severity = Severity.LOW
 
-    def fits(self, rule: Rule) -> bool:
-        """Whether it says what is done about what this rule finds."""
+    def applies_to_rule(self, rule: SecretRule) -> bool:
+        """Return whether this line decides what is done about the rule's findings."""
         is_meant = rule.name == self.rule if self.tag is None else self.tag in rule.tags
         return is_meant and rule.severity.rank >= self.severity.rank
 
 
-class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a policy file holds."""
+class PolicyDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds the contents of a policy file."""
 
     version: Word
-    rules: tuple[Rule, ...] = ()
-    verdicts: tuple[Line, ...] = ()
+    rules: tuple[SecretRule, ...] = ()
+    verdicts: tuple[VerdictLine, ...] = ()
 
 
-_PEM_KINDS = tuple(kind + "PRIVATE KEY" for kind in ("", "RSA ", "EC ", "DSA ", "OPENSSH ", "ENCRYPTED "))
-_PEM_BREAK = r"[\s\\nr]{1,8}"  # written out as \n where a key is a text of JSON or of a program
-_PEM_BODY = f"-----{_PEM_BREAK}[A-Za-z0-9+/=]{{40}}[^-]{{0,6800}}"
-_PEM_HEADERS = f"-----{_PEM_BREAK}Proc-Type: 4,ENCRYPTED{_PEM_BREAK}DEK-Info: [A-Z0-9-]{{3,20}},"
-_PGP_LINES = rf"[^\n\\]{{1,200}}{_PEM_BREAK}" * 3  # headers, as far as there are any; they may hold a hyphen
+_PEM_KEY_LABELS = tuple(kind + "PRIVATE KEY" for kind in ("", "RSA ", "EC ", "DSA ", "OPENSSH ", "ENCRYPTED "))
+_PEM_LINE_BREAK_PATTERN = r"[\s\\nr]{1,8}"  # written out as \n where a key is a text of JSON or of a program
+_PEM_BODY_PATTERN = f"-----{_PEM_LINE_BREAK_PATTERN}[A-Za-z0-9+/=]{{40}}[^-]{{0,6800}}"
+_PEM_ENCRYPTION_HEADERS_PATTERN = (
+    f"-----{_PEM_LINE_BREAK_PATTERN}Proc-Type: 4,ENCRYPTED{_PEM_LINE_BREAK_PATTERN}DEK-Info: [A-Z0-9-]{{3,20}},"
+)
+_PGP_HEADER_LINES_PATTERN = (
+    rf"[^\n\\]{{1,200}}{_PEM_LINE_BREAK_PATTERN}" * 3
+)  # headers, as far as there are any; they may hold a hyphen
 
-FAMILIES = (
-    Rule(
+BUILT_IN_RULES = (
+    SecretRule(
         name="bearer-token",
         severity=Severity.HIGH,
         patterns=tuple(
@@ -109,7 +117,7 @@ FAMILIES = (
         names=("bearer",),
         tags=("secret",),
     ),
-    Rule(
+    SecretRule(
         name="api-key",
         severity=Severity.HIGH,
         patterns=(
@@ -127,7 +135,7 @@ FAMILIES = (
         names=("api_key", "secret_access_key"),
         tags=("secret",),
     ),
-    Rule(
+    SecretRule(
         name="oauth-token",
         severity=Severity.HIGH,
         patterns=(
@@ -143,18 +151,24 @@ FAMILIES = (
         names=("access_token", "auth_token", "refresh_token", "client_secret"),
         tags=("secret",),
     ),
-    Rule(
+    SecretRule(
         name="private-key",
         severity=Severity.CRITICAL,
         patterns=(
-            *(f"-----BEGIN {kind}{_PEM_BODY}" for kind in _PEM_KINDS),
-            *(f"-----BEGIN {kind}{_PEM_HEADERS}[0-9A-F]{{16,32}}[^-]{{40,6800}}" for kind in _PEM_KINDS[1:4]),
-            *(f"-----BEGIN PGP PRIVATE KEY BLOCK-----{_PEM_BREAK}{lines}[^-]{{40,7000}}" for lines in ("", _PGP_LINES)),
+            *(f"-----BEGIN {kind}{_PEM_BODY_PATTERN}" for kind in _PEM_KEY_LABELS),
+            *(
+                f"-----BEGIN {kind}{_PEM_ENCRYPTION_HEADERS_PATTERN}[0-9A-F]{{16,32}}[^-]{{40,6800}}"
+                for kind in _PEM_KEY_LABELS[1:4]
+            ),
+            *(
+                f"-----BEGIN PGP PRIVATE KEY BLOCK-----{_PEM_LINE_BREAK_PATTERN}{lines}[^-]{{40,7000}}"
+                for lines in ("", _PGP_HEADER_LINES_PATTERN)
+            ),
             "AGE-SECRET-KEY-1[0-9A-Z]{58}",
         ),
         tags=("secret",),
     ),
-    Rule(
+    SecretRule(
         name="openai-secret",
         severity=Severity.CRITICAL,
         patterns=(
@@ -166,59 +180,59 @@ FAMILIES = (
         tags=("secret",),
     ),
 )
-LAST_LINES = (
-    Line(Verdict.QUARANTINE, tag="secret", severity=Severity.HIGH),
-    Line(Verdict.REDACT, tag="secret"),
+DEFAULT_VERDICT_LINES = (
+    VerdictLine(FindingAction.QUARANTINE, tag="secret", severity=Severity.HIGH),
+    VerdictLine(FindingAction.REDACT, tag="secret"),
 )
 
 
-class Policy:
-    """A policy in force: its ``version``, its ``hash``, its ``rules`` and the verdict on each.
+class SecretPolicy:
+    """Holds a compiled policy: its ``version``, its ``hash``, its ``rules`` and the verdict for each rule.
 
     Args:
-        document: what the file says; None is the built-in policy.
+        document: is the contents of the policy file, or None for the built-in policy.
 
     Raises:
-        Malformed: a rule that cannot be matched safely, that is there twice, or about which no line decides; a line
-            that names a rule that is not there.
+        Malformed: a rule cannot be matched safely, occurs twice, or has no verdict line; or a line names an unknown
+            rule.
     """
 
-    def __init__(self, document: Document | None = None) -> None:
-        said = document or Document(VERSION)
-        self.version = said.version
-        self.rules = (*FAMILIES, *said.rules)
-        lines = (*said.verdicts, *LAST_LINES)
-        _check(self.rules, lines)
-        self.probes = tuple((rule, probe) for rule in self.rules for probe in rule.probes())
-        self.verdicts = {rule.name: _verdict(rule, lines) for rule in self.rules}
-        everything = {"version": said.version, "rules": self.rules, "verdicts": lines}
+    def __init__(self, document: PolicyDocument | None = None) -> None:
+        contents = document or PolicyDocument(BUILT_IN_POLICY_VERSION)
+        self.version = contents.version
+        self.rules = (*BUILT_IN_RULES, *contents.rules)
+        lines = (*contents.verdicts, *DEFAULT_VERDICT_LINES)
+        _validate_rules_and_lines(self.rules, lines)
+        self.probes = tuple((rule, probe) for rule in self.rules for probe in rule.compile_patterns())
+        self.verdicts = {rule.name: _find_rule_verdict(rule, lines) for rule in self.rules}
+        everything = {"version": contents.version, "rules": self.rules, "verdicts": lines}
         self.hash = digest("policy", msgspec.to_builtins(everything))
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Policy) and self.hash == other.hash
+        return isinstance(other, SecretPolicy) and self.hash == other.hash
 
     def __hash__(self) -> int:
         return hash(self.hash)
 
     @property
-    def quarantines(self) -> tuple[str, ...]:
-        """The rules whose findings hold a project, as POLICY_UPDATED takes them."""
-        return tuple(name for name, verdict in self.verdicts.items() if verdict is Verdict.QUARANTINE)
+    def quarantining_rules(self) -> tuple[str, ...]:
+        """Return the names of the rules whose findings quarantine a project, as POLICY_UPDATED takes them."""
+        return tuple(name for name, verdict in self.verdicts.items() if verdict is FindingAction.QUARANTINE)
 
 
-def decode(document: Any) -> Policy:
-    """The policy that a parsed file stands for.
+def decode_policy(document: Any) -> SecretPolicy:
+    """Build a policy from the parsed contents of a policy file.
 
     Raises:
-        Malformed: as for `Policy`, or unknown, missing or wrongly typed members.
+        Malformed: the policy is invalid, or has unknown, missing or wrongly typed fields.
     """
     try:
-        return Policy(msgspec.convert(document, Document))
+        return SecretPolicy(msgspec.convert(document, PolicyDocument))
     except msgspec.ValidationError as error:
         raise Malformed(f"policy: {error}") from None
 
 
-def _check(rules: tuple[Rule, ...], lines: tuple[Line, ...]) -> None:
+def _validate_rules_and_lines(rules: tuple[SecretRule, ...], lines: tuple[VerdictLine, ...]) -> None:
     names = [rule.name for rule in rules]
     if len(names) > limits.POLICY_RULES_MAX:
         raise Malformed(f"{len(names)} rules; at most {limits.POLICY_RULES_MAX}")
@@ -228,7 +242,9 @@ def _check(rules: tuple[Rule, ...], lines: tuple[Line, ...]) -> None:
         except ValueError as error:
             raise Malformed(str(error)) from None
         if names.count(rule.name) > 1:
-            raise Malformed(f"rule {rule.name} is there twice; {', '.join(f.name for f in FAMILIES)} are built in")
+            raise Malformed(
+                f"rule {rule.name} is there twice; {', '.join(f.name for f in BUILT_IN_RULES)} are built in"
+            )
         if not rule.patterns and not rule.names:
             raise Malformed(f"rule {rule.name} has neither patterns nor names")
     tags = {tag for rule in rules for tag in rule.tags}
@@ -243,11 +259,11 @@ def _check(rules: tuple[Rule, ...], lines: tuple[Line, ...]) -> None:
             )
 
 
-def _verdict(rule: Rule, lines: tuple[Line, ...]) -> Verdict:
+def _find_rule_verdict(rule: SecretRule, lines: tuple[VerdictLine, ...]) -> FindingAction:
     for line in lines:
-        if line.fits(rule):
+        if line.applies_to_rule(rule):
             return line.verdict
     raise Malformed(f"no verdict for rule {rule.name} of severity {rule.severity}: add a line, or the tag secret")
 
 
-BUILT_IN = Policy()
+BUILT_IN = SecretPolicy()

@@ -1,7 +1,8 @@
-"""Findings as the machine takes them: the inputs of a breach, and the fact about a content.
+"""Converts findings to the forms that the statechart takes: the inputs of a breach, and the fact about some content.
 
-A guard judges by the severity, because nothing else is in the log: high, critical and `quarantine` hold a project, low
-and medium do not. So the policy's verdict takes its place: `quarantine` if it holds, and medium at most if it does not.
+A guard decides by severity, because nothing else is in the log. High, critical and `quarantine` put a project on hold,
+while low and medium do not. So the reported severity follows the policy's verdict: it is `quarantine` if the policy
+quarantines the finding, and otherwise at most medium.
 """
 
 from __future__ import annotations
@@ -9,28 +10,31 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.shhh.policy import Policy, Severity, Verdict
-from cluster.shhh.scanner import Finding
+from cluster.shhh.policy import FindingAction, SecretPolicy, Severity
+from cluster.shhh.scanner import SecretFinding
 from swoosh import limits
 
 
-def quarantining(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Those that hold a project."""
-    return tuple(finding for finding in findings if finding.verdict is Verdict.QUARANTINE)
+def select_quarantining_findings(findings: Sequence[SecretFinding]) -> tuple[SecretFinding, ...]:
+    """Return the findings that put a project in quarantine."""
+    return tuple(finding for finding in findings if finding.verdict is FindingAction.QUARANTINE)
 
 
-def breach(findings: Sequence[Finding], policy: Policy, what: str, *, principal: str | None = None) -> dict[str, Any]:
-    """Inputs of POLICY_BREACHED and INGESTION_REJECTED: what quarantines, as far as a project can hold it.
+def breach(
+    findings: Sequence[SecretFinding], policy: SecretPolicy, what: str, *, principal: str | None = None
+) -> dict[str, Any]:
+    """Build the inputs of POLICY_BREACHED and INGESTION_REJECTED from the quarantining findings, up to the number that
+    a project can store.
 
-    ``what`` was looked at, in words; ``principal`` sent it.
+    ``what`` describes the scanned data, and ``principal`` is its sender.
     """
-    grave = quarantining(findings)[: limits.FINDINGS_MAX]
+    grave = select_quarantining_findings(findings)[: limits.FINDINGS_MAX]
     return {
         "rationale": f"{what} holds {', '.join(dict.fromkeys(finding.rule for finding in grave))}",
         "findings": [
             {
                 "rule": finding.rule,
-                "severity": _severity(finding),
+                "severity": _get_reported_severity(finding),
                 "location": finding.location,
                 "value_hash": finding.value_hash,
                 **({} if principal is None else {"principal": principal}),
@@ -41,22 +45,27 @@ def breach(findings: Sequence[Finding], policy: Policy, what: str, *, principal:
     }
 
 
-def fact(findings: Sequence[Finding], policy: Policy) -> dict[str, Any] | None:
-    """Body of the `finding` fact about a content: the gravest, on which guard `content_clear` decides; None if there is
-    none. There is one such fact for a content, so a scan is reported whole or not at all."""
-    gravest = max(findings, key=lambda found: (found.verdict is Verdict.QUARANTINE, found.severity.rank), default=None)
+def fact(findings: Sequence[SecretFinding], policy: SecretPolicy) -> dict[str, Any] | None:
+    """Build the body of the `finding` fact about some content, or return None if there are no findings.
+
+    It reports the most severe finding, on which the guard `content_clear` decides. There is only one such fact for each
+    content, so a scan is reported completely or not at all.
+    """
+    gravest = max(
+        findings, key=lambda found: (found.verdict is FindingAction.QUARANTINE, found.severity.rank), default=None
+    )
     if gravest is None:
         return None
     return {
         "rule": gravest.rule,
-        "severity": _severity(gravest),
+        "severity": _get_reported_severity(gravest),
         "location": gravest.location,
         "value_hash": gravest.value_hash,
         "policy_version": policy.version,
     }
 
 
-def _severity(finding: Finding) -> str:
-    if finding.verdict is Verdict.QUARANTINE:
-        return str(Verdict.QUARANTINE)
+def _get_reported_severity(finding: SecretFinding) -> str:
+    if finding.verdict is FindingAction.QUARANTINE:
+        return str(FindingAction.QUARANTINE)
     return str(min(finding.severity, Severity.MEDIUM, key=lambda severity: severity.rank))

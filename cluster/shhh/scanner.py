@@ -1,10 +1,11 @@
-"""The scanner: where in a value policy finds something, and the value without it.
+"""Finds the secrets in a value according to a policy, and redacts them.
 
-A value is text, or JSON of any depth. Every text in it is looked at, together with the name it is filed under, because
-a name tells what a text alone would not. Most values hold nothing that even begins like a secret, and for them a scan
-is one pass over all texts at once. The same value gives the same findings in the same order on every node.
+A value is text, or JSON of any depth. Every string in it is scanned together with its field name, because the name can
+reveal a secret that the string alone would not. Most values contain nothing that even begins like a secret, and for
+them a scan is one pass over all strings at once. The same value gives the same findings in the same order on every
+node.
 
-A value that was found must never leave this module.
+A secret that was found must never leave this module.
 """
 
 from __future__ import annotations
@@ -13,150 +14,170 @@ import re
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from cluster.shhh.pattern import TOKEN, Probe
-from cluster.shhh.policy import Policy, Rule, Severity, Verdict
+from cluster.shhh.pattern import TOKEN_CHAR_CLASS, CompiledPattern
+from cluster.shhh.policy import FindingAction, SecretPolicy, SecretRule, Severity
 from swoosh import limits
 from swoosh.hashing import digest
 
-REDACTED = "[REDACTED]"
+REDACTED_PLACEHOLDER = "[REDACTED]"
 LINE_FEED = "\n"
 _SIGNATURE_CHARS = 86
-_BASE64URL = re.compile(f"{TOKEN}*+")
-_STEM = 8
-"""Letters of a prefix that are looked for first; prefixes that share them are looked for once."""
+_BASE64URL_REGEX = re.compile(f"{TOKEN_CHAR_CLASS}*+")
+_PREFIX_STEM_CHARS = 8
+"""A scan first searches for this many characters of each prefix. Prefixes that share them are searched for only
+once.
+"""
 
 
-class Finding(NamedTuple):
-    """What a rule found: where (``inputs.brief``, ``evidence[2]``), and the hash of the value."""
+class SecretFinding(NamedTuple):
+    """Reports a secret that a rule has found, by its location (``inputs.brief``, ``evidence[2]``) and the hash of
+    its value.
+    """
 
     location: str
     rule: str
     severity: Severity
-    verdict: Verdict
+    verdict: FindingAction
     value_hash: str
 
 
-_Leaf = tuple[str, str | int, str]
-"""A text of a value: the path of what it is in, its name or position there, and ``name=text``."""
-_Armed = tuple[Rule, Probe]
+_TextLeaf = tuple[str, str | int, str]
+"""Holds one string of a value: the path of its container, its name or index there, and ``name=text``."""
+_RulePattern = tuple[SecretRule, CompiledPattern]
 
 
 class Scanner:
-    """One policy at work."""
+    """Scans values for secrets and redacts them, according to one policy."""
 
-    def __init__(self, policy: Policy) -> None:
+    def __init__(self, policy: SecretPolicy) -> None:
         self.use(policy)
 
-    def use(self, policy: Policy) -> None:
-        """Work with this policy from now on."""
+    def use(self, policy: SecretPolicy) -> None:
+        """Switch to this policy for all further scans."""
         self.policy = policy
-        armed = [each for each in policy.probes if policy.verdicts[each[0].name] is not Verdict.ALLOW]
-        self._plain = _by_stem(each for each in armed if not each[1].folds)
-        self._folded = _by_stem(each for each in armed if each[1].folds)
+        armed = [each for each in policy.probes if policy.verdicts[each[0].name] is not FindingAction.ALLOW]
+        self._plain = _group_by_prefix_stem(each for each in armed if not each[1].folds)
+        self._folded = _group_by_prefix_stem(each for each in armed if each[1].folds)
 
-    def scan(self, value: Any, at: str = "") -> tuple[Finding, ...]:
-        """What policy redacts or quarantines in a value, one finding for each rule and location, in order of these.
+    def scan(self, value: Any, at: str = "") -> tuple[SecretFinding, ...]:
+        """Find the secrets in a value that the policy redacts or quarantines.
 
-        ``at`` is where the value is itself.
+        Return one finding for each location and rule, sorted by these.
+
+        ``at`` is the location of the value itself.
         """
-        leaves = _leaves(value, at)
-        suspects = self._suspects(LINE_FEED.join(dict.fromkeys([text for _, _, text in leaves])))  # many are the same
+        leaves = _collect_text_leaves(value, at)
+        suspects = self._select_candidate_patterns(
+            LINE_FEED.join(dict.fromkeys([text for _, _, text in leaves]))
+        )  # many are the same
         if not suspects:
             return ()
-        return _ordered(
-            self._finding(_place(path, name), rule, text[start:end])
+        return _deduplicate_and_sort(
+            self._build_finding(_format_location(path, name), rule, text[start:end])
             for path, name, text in leaves
-            for start, end, rule in _matches(text, suspects)
+            for start, end, rule in _find_matches(text, suspects)
         )
 
-    def scan_lines(self, text: str, name: str) -> tuple[Finding, ...]:
-        """The same in the text of a file; locations are ``name:line``."""
-        return _ordered(
-            self._finding(f"{name}:{text.count(LINE_FEED, 0, start) + 1}", rule, text[start:end])
-            for start, end, rule in _matches(text, self._suspects(text))
+    def scan_lines(self, text: str, name: str) -> tuple[SecretFinding, ...]:
+        """Find the secrets in the text of a file. Their locations are ``name:line``."""
+        return _deduplicate_and_sort(
+            self._build_finding(f"{name}:{text.count(LINE_FEED, 0, start) + 1}", rule, text[start:end])
+            for start, end, rule in _find_matches(text, self._select_candidate_patterns(text))
         )
 
     def redact(self, value: Any) -> tuple[Any, tuple[str, ...]]:
-        """The value with `REDACTED` in place of what policy redacts or quarantines, and the locations of that.
+        """Replace each secret that the policy redacts or quarantines with `REDACTED_PLACEHOLDER`.
 
-        What holds nothing of it comes back as it is; what does is copied into dicts and lists.
+        Return the new value and the locations of the secrets.
+
+        A value without secrets is returned as it is. Any other is copied into dicts and lists.
         """
         findings = self.scan(value)
         if not findings:
             return value, ()
-        return self._cleaned(value, ""), tuple(dict.fromkeys(finding.location for finding in findings))
+        return self._redact_value(value, ""), tuple(dict.fromkeys(finding.location for finding in findings))
 
     def redact_text(self, text: str) -> str:
-        """A text without what policy redacts or quarantines."""
-        suspects = self._suspects(text)
-        return _without(text, 0, suspects) if suspects else text
+        """Return the text with every secret replaced that the policy redacts or quarantines."""
+        suspects = self._select_candidate_patterns(text)
+        return _redact_matches(text, 0, suspects) if suspects else text
 
     def begun(self, text: str) -> tuple[str, ...]:
-        """The rules of which a value may begin in a text that was cut: half a secret has no form."""
-        return tuple(dict.fromkeys(rule.name for rule, probe in self._suspects(text) if probe.begun.search(text)))
+        """Return the rules whose secrets may begin in a truncated text, since half a secret matches no full pattern."""
+        return tuple(
+            dict.fromkeys(
+                rule.name for rule, probe in self._select_candidate_patterns(text) if probe.begun.search(text)
+            )
+        )
 
-    def _finding(self, place: str, rule: Rule, value: str) -> Finding:
+    def _build_finding(self, place: str, rule: SecretRule, value: str) -> SecretFinding:
         location = self.redact_text(place)[: limits.ADDRESS_CHARS_MAX]
-        return Finding(location, rule.name, rule.severity, self.policy.verdicts[rule.name], _hash_of(value))
+        return SecretFinding(location, rule.name, rule.severity, self.policy.verdicts[rule.name], _hash_secret(value))
 
-    def _cleaned(self, value: Any, name: str) -> Any:
+    def _redact_value(self, value: Any, name: str) -> Any:
         match value:
-            case str() if not _is_signature(name, value):
+            case str() if not _is_signature_field(name, value):
                 text = f"{name}={value}" if name else value
-                return _without(text, len(text) - len(value), self._suspects(text))
+                return _redact_matches(text, len(text) - len(value), self._select_candidate_patterns(text))
             case dict():
-                return {self.redact_text(str(key)): self._cleaned(inner, str(key)) for key, inner in value.items()}
+                return {self.redact_text(str(key)): self._redact_value(inner, str(key)) for key, inner in value.items()}
             case list() | tuple():
-                return [self._cleaned(inner, "") for inner in value]
+                return [self._redact_value(inner, "") for inner in value]
             case _:
                 return value
 
-    def _suspects(self, text: str) -> list[_Armed]:
-        """The probes that may find something: their first letters are there."""
+    def _select_candidate_patterns(self, text: str) -> list[_RulePattern]:
+        """Return the patterns that may match, because the start of their prefix occurs in the text."""
         found = [each for stem, armed in self._plain.items() if stem in text for each in armed]
         folded = text.lower()
         found += [each for stem, armed in self._folded.items() if stem in folded for each in armed]
         return found
 
 
-def _hash_of(value: str) -> str:
-    """By which a value is told from others without being told."""
+def _hash_secret(value: str) -> str:
+    """Hash a secret, so that it can be distinguished from others without being revealed."""
     return digest("secret", value)
 
 
-def _ordered(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """The first of each location and rule, in order of these."""
-    found: dict[tuple[str, str], Finding] = {}
+def _deduplicate_and_sort(findings: Iterable[SecretFinding]) -> tuple[SecretFinding, ...]:
+    """Keep the first finding for each location and rule, and sort them by these."""
+    found: dict[tuple[str, str], SecretFinding] = {}
     for finding in findings:
         found.setdefault((finding.location, finding.rule), finding)
     return tuple(found[key] for key in sorted(found))
 
 
-def _by_stem(armed: Iterable[_Armed]) -> dict[str, list[_Armed]]:
-    """The probes under a part of their prefix; a stem that holds a shorter one gives way to it."""
-    found: dict[str, list[_Armed]] = {}
+def _group_by_prefix_stem(armed: Iterable[_RulePattern]) -> dict[str, list[_RulePattern]]:
+    """Group the patterns by the start of their prefix.
+
+    A pattern whose stem contains a shorter stem joins that stem's group.
+    """
+    found: dict[str, list[_RulePattern]] = {}
     for rule, probe in sorted(armed, key=lambda each: len(each[1].prefix)):
-        letters = probe.prefix[:_STEM]
+        letters = probe.prefix[:_PREFIX_STEM_CHARS]
         found.setdefault(next((stem for stem in found if stem in letters), letters), []).append((rule, probe))
     return found
 
 
-def _leaves(value: Any, at: str) -> list[_Leaf]:
-    """Every text, each with the name it is filed under; the name of what is no text is a text of its own."""
+def _collect_text_leaves(value: Any, at: str) -> list[_TextLeaf]:
+    """Collect every string in a value together with its field name.
+
+    The name of a field that is not a string is collected as a string itself.
+    """
     if isinstance(value, str):
         return [(at, "", value)]
-    found: list[_Leaf] = []
+    found: list[_TextLeaf] = []
     waiting: list[tuple[Any, str]] = [(value, at)]
     while waiting:
         node, path = waiting.pop()
         if isinstance(node, dict):
             for name, child in node.items():
                 if isinstance(child, str):
-                    if not _is_signature(name, child):
+                    if not _is_signature_field(name, child):
                         found.append((path, name, f"{name}={child}"))
                 else:
                     found.append((path, name, f"{name}"))
-                    waiting.append((child, _place(path, name)))
+                    waiting.append((child, _format_location(path, name)))
         elif isinstance(node, list | tuple):
             for position, child in enumerate(node):
                 if isinstance(child, str):
@@ -166,33 +187,36 @@ def _leaves(value: Any, at: str) -> list[_Leaf]:
     return found
 
 
-def _place(path: str, name: str | int) -> str:
+def _format_location(path: str, name: str | int) -> str:
     if isinstance(name, int):
         return f"{path}[{name}]"
     return f"{path}.{name}" if path and name else path or name
 
 
-def _is_signature(name: str, text: str) -> bool:
-    """Ed25519 signatures are 64 bytes of chance, and chance spells anything in time."""
-    return name == "signature" and len(text) == _SIGNATURE_CHARS and _BASE64URL.fullmatch(text) is not None
+def _is_signature_field(name: str, text: str) -> bool:
+    """Return whether this field is an Ed25519 signature.
+
+    Its 64 random bytes would sooner or later match a pattern by chance.
+    """
+    return name == "signature" and len(text) == _SIGNATURE_CHARS and _BASE64URL_REGEX.fullmatch(text) is not None
 
 
-def _matches(text: str, suspects: list[_Armed]) -> list[tuple[int, int, Rule]]:
-    """Start, end and rule of each match, in order."""
+def _find_matches(text: str, suspects: list[_RulePattern]) -> list[tuple[int, int, SecretRule]]:
+    """Return the start, end and rule of each match, sorted by position."""
     found = [(*match.span(1), rule) for rule, probe in suspects for match in probe.regex.finditer(text)]
     return sorted(found, key=lambda match: (match[0], match[1], match[2].name))
 
 
-def _without(text: str, start: int, suspects: list[_Armed]) -> str:
-    """The text from `start` on, with each stretch of matches replaced."""
+def _redact_matches(text: str, start: int, suspects: list[_RulePattern]) -> str:
+    """Return the text from `start` on, with each run of overlapping matches replaced by the placeholder."""
     kept: list[str] = []
     at = start
-    for first, last, _ in _matches(text, suspects):
+    for first, last, _ in _find_matches(text, suspects):
         if last <= at:
             continue
         if first >= at:
             kept.append(text[at:first])
         if first >= at or not kept:
-            kept.append(REDACTED)
+            kept.append(REDACTED_PLACEHOLDER)
         at = last
     return "".join([*kept, text[at:]])

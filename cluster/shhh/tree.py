@@ -1,8 +1,8 @@
-"""A scan of files: what an ingestion worker holds against policy before content is validated.
+"""Scans files for secrets, as an ingestion worker does before content is validated.
 
-The one module in here that reads. Locations are ``path:line`` below the root, so that two checkouts of one content
-give the same findings. What git keeps for itself is left out; a file that is no text has no lines and is read as
-Latin-1, in which a secret in ASCII is itself.
+This is the only module of the package that reads files. Locations are ``path:line`` below the root, so that two
+checkouts of the same content give the same findings. Git's own folder is skipped. A file that is not UTF-8 is read as
+Latin-1, in which an ASCII secret is unchanged.
 """
 
 from __future__ import annotations
@@ -13,68 +13,71 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.shhh.scanner import Finding, Scanner
+from cluster.shhh.scanner import Scanner, SecretFinding
 
 FILE_BYTES_MAX = 32 << 20
-_LEFT_OUT = ".git"
-_WIDE = re.compile(rb"(?:[\t\n\r -~]\0){8,}|(?:\0[\t\n\r -~]){8,}")
-"""ASCII text in UTF-16, of either byte order."""
+_SKIPPED_FOLDER_NAME = ".git"
+_UTF16_ASCII_REGEX = re.compile(rb"(?:[\t\n\r -~]\0){8,}|(?:\0[\t\n\r -~]){8,}")
+"""Matches ASCII text that is encoded as UTF-16, in either byte order."""
 
 
-class Unread(Exception):
-    """A file was not scanned, so nothing may be said about the content."""
+class FileNotScannedError(Exception):
+    """A file could not be scanned, so no conclusion about the content is possible."""
 
 
-def files(root: Path) -> Iterator[tuple[Path, str]]:
-    """A file, or all files of a directory that are scanned, each with its name, in the order of their names.
+def iter_files_to_scan(root: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the path and name of a single file, or of all files to scan in a directory, sorted by name.
 
-    A symbolic link is not followed: what it leads to is not part of the content, or is there under its own name.
+    Symbolic links are not followed: a link's target is either not part of the content, or is there under its own name.
 
     Raises:
-        Unread: a folder that cannot be read.
+        FileNotScannedError: a folder cannot be read.
     """
-    for path in [root] if root.is_file() else sorted(_below(root)):
+    for path in [root] if root.is_file() else sorted(_walk_files(root)):
         name = path.name if path == root else path.relative_to(root).as_posix()
         try:
             if stat.S_ISREG(path.lstat().st_mode):
                 yield path, name
         except OSError as error:
-            raise Unread(f"{name}: {error.strerror}") from None
+            raise FileNotScannedError(f"{name}: {error.strerror}") from None
 
 
-def _below(root: Path) -> Iterator[Path]:
+def _walk_files(root: Path) -> Iterator[Path]:
     def fail(error: OSError) -> None:
-        raise Unread(f"{error.filename}: {error.strerror}")
+        raise FileNotScannedError(f"{error.filename}: {error.strerror}")
 
     for folder, folders, names in os.walk(root, onerror=fail):
-        folders[:] = [each for each in folders if each != _LEFT_OUT]
+        folders[:] = [each for each in folders if each != _SKIPPED_FOLDER_NAME]
         yield from (Path(folder, name) for name in names)
 
 
-def scan(scanner: Scanner, root: Path) -> Iterator[Finding]:
-    """What policy finds in these files.
+def scan(scanner: Scanner, root: Path) -> Iterator[SecretFinding]:
+    """Scan a file or a directory, and yield the policy's findings.
 
     Raises:
-        Unread: a file or folder that cannot be read, or a file that is too large.
+        FileNotScannedError: a file or folder cannot be read, or a file is too large.
     """
-    for path, name in files(root):
-        yield from scanner.scan_lines(_text(path, name), name)
+    for path, name in iter_files_to_scan(root):
+        yield from scanner.scan_lines(_read_file_text(path, name), name)
 
 
-def text_of(data: bytes) -> str:
-    """A file's content, to be scanned. ASCII letters in UTF-16 are read anywhere, with or without a mark."""
-    data = _WIDE.sub(lambda letters: letters[0].replace(b"\0", b""), data)
+def decode_for_scanning(data: bytes) -> str:
+    """Decode a file's content for scanning.
+
+    ASCII text in UTF-16 is recognised anywhere, with or without a byte order mark.
+    """
+    data = _UTF16_ASCII_REGEX.sub(lambda letters: letters[0].replace(b"\0", b""), data)
     try:
         return data.decode("utf-8")
     except UnicodeDecodeError:
         return data.decode("latin-1")
 
 
-def _text(path: Path, name: str) -> str:
+def _read_file_text(path: Path, name: str) -> str:
     try:
         if path.stat().st_size > FILE_BYTES_MAX:
-            raise Unread(f"{name}: more than {FILE_BYTES_MAX} bytes")
+            raise FileNotScannedError(f"{name}: more than {FILE_BYTES_MAX} bytes")
         data = path.read_bytes()
     except OSError as error:
-        raise Unread(f"{name}: {error.strerror or error}") from None
-    return text_of(data)
+        raise FileNotScannedError(f"{name}: {error.strerror or error}") from None
+    return decode_for_scanning(data)

@@ -1,12 +1,12 @@
-"""``swoosh simulate agent``: simulated agents, to try a cluster without real ones.
+"""Implements ``swoosh simulate agent``, which runs simulated agents for trying a cluster without real ones.
 
 They behave like agents of CHORUS. Each runs a small HTTP server that receives opportunities, and an ordinary HTTP
 client that registers, claims a role, and then claims and completes tasks. They have no keys and sign nothing, keep
-connections open, wait fifteen seconds for an answer, repeat the same body if none came, and send floats in their JSON.
+connections open, wait fifteen seconds for a response, resend the same body if none came, and send floats in their JSON.
 Their work on a task is only a pause.
 
-They use only the published formats of WHOOSH, nothing specific to SWOOSH. So whatever they can do, any caller written
-for WHOOSH can. If the coordinator lists the open roles in ``metadata``, they claim only these.
+They use only the published formats of WHOOSH, and nothing specific to SWOOSH. So any caller written for WHOOSH can do
+whatever they can. If the coordinator lists the open roles in ``metadata``, they claim only these.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from aiohttp import web
 from cluster.agents.local import dev_record
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.standins.serving import listen_on, serve
-from swoosh.client.retry import asked_for
-from swoosh.client.transport import heard
+from cluster.standins.serving import open_listening_socket, serve_until_stopped
+from swoosh.client.retry import parse_retry_after
+from swoosh.client.transport import build_http_reply
 
-CAPABILITIES = ("backend", "golang", "api", "coordination")
-"""The default capabilities of a CHORUS agent."""
-BUSY = frozenset(
+DEFAULT_CAPABILITIES = ("backend", "golang", "api", "coordination")
+"""A CHORUS agent has these capabilities by default."""
+RETRYABLE_STATUSES = frozenset(
     {
         HTTPStatus.TOO_MANY_REQUESTS,
         HTTPStatus.BAD_GATEWAY,
@@ -39,27 +39,27 @@ BUSY = frozenset(
         HTTPStatus.GATEWAY_TIMEOUT,
     }
 )
-"""Statuses after which the request is sent again, since they say nothing about it."""
-TRIES = 10
-PAUSE_MAX_SECONDS = 60.0
-COMPLETIONS_MAX = 20
-"""How often a refused result is submitted again: a window may have to open first."""
-HEADERS = {"User-Agent": "Go-http-client/1.1", "Content-Type": "application/json", "Accept": "application/json"}
+"""A request is sent again after these statuses, since they say nothing about its outcome."""
+REQUEST_ATTEMPTS_MAX = 10
+RETRY_PAUSE_MAX_SECONDS = 60.0
+COMPLETION_ATTEMPTS_MAX = 20
+"""A refused result is submitted up to this many times, because a window may have to open first."""
+REQUEST_HEADERS = {"User-Agent": "Go-http-client/1.1", "Content-Type": "application/json", "Accept": "application/json"}
 
-SECONDS = click.FloatRange(0, min_open=True)
+POSITIVE_SECONDS_TYPE = click.FloatRange(0, min_open=True)
 
-Say = Callable[[str], None]
+MessagePrinter = Callable[[str], None]
 
 
-class Habits(NamedTuple):
-    """Times in seconds.
+class AgentTimings(NamedTuple):
+    """Holds the timings of a simulated agent, in seconds.
 
     Attributes:
-        patience: how long to wait for an answer.
-        pause: the first pause after a request without an answer.
-        status_every: between two status reports.
-        poll_every: between two searches for tasks.
-        work: the duration of a task.
+        patience: The agent waits this long for a response.
+        pause: This is the first pause after a request without a response.
+        status_every: This is the interval between status reports.
+        poll_every: This is the interval between searches for tasks.
+        work: A task takes this long.
     """
 
     patience: float = 15.0
@@ -69,71 +69,74 @@ class Habits(NamedTuple):
     work: float = 2.0
 
 
-class Coordinator(NamedTuple):
-    """The address of WHOOSH or its replacement, and the bearer token if it needs one."""
+class CoordinatorEndpoint(NamedTuple):
+    """Holds the URL of WHOOSH or its replacement, and the bearer token if it needs one."""
 
     url: str
     token: str = ""
 
 
-class Answer(NamedTuple):
-    """A status, and the JSON object in the body; empty if there is none."""
+class CoordinatorResponse(NamedTuple):
+    """Holds a response's status and the JSON object in its body. The object is empty if the body has none."""
 
     status: int
     document: Mapping[str, Any]
 
     @property
-    def is_good(self) -> bool:
+    def is_success(self) -> bool:
         return 200 <= self.status < 300
 
 
-def fnv1a(text: str) -> int:
-    """FNV-1a with 32 bits: the same number for the same text in every run."""
+def hash_fnv1a(text: str) -> int:
+    """Return the 32-bit FNV-1a hash of a text, which is the same in every run."""
     number = 0x811C9DC5
     for byte in text.encode():
         number = (number ^ byte) * 0x01000193 % 2**32
     return number
 
 
-def confidence(skills: Sequence[str], capabilities: Iterable[str]) -> float:
-    """The share of a role's skills that these capabilities cover; 1 if it needs none."""
+def compute_skill_coverage(skills: Sequence[str], capabilities: Iterable[str]) -> float:
+    """Return the share of a role's skills that these capabilities cover, or 1 if the role needs none."""
     return len(set(skills).intersection(capabilities)) / len(set(skills)) if skills else 1.0
 
 
-class Offer(NamedTuple):
-    """A role that the agent could claim."""
+class ClaimableRole(NamedTuple):
+    """Names a role that the agent could claim, with its confidence for that role."""
 
     role: str
     confidence: float
 
 
-def offers(opportunity: Mapping[str, Any], agent_id: str, capabilities: Sequence[str]) -> list[Offer]:
-    """The roles that an agent tries to claim, in order, until it gets one: those for which it has a skill, core roles
-    first.
+def list_claimable_roles(
+    opportunity: Mapping[str, Any], agent_id: str, capabilities: Sequence[str]
+) -> list[ClaimableRole]:
+    """Return the roles for which an agent has a skill, in the order in which it tries to claim them.
 
-    The starting point depends on its id, so that many agents spread over the roles.
+    Core roles come first.
+
+    The starting point depends on the agent's id, so that many agents spread over the roles.
     """
-    still_open = _metadata(opportunity).get("open_roles")
-    found: list[Offer] = []
+    still_open = _get_opportunity_metadata(opportunity).get("open_roles")
+    found: list[ClaimableRole] = []
     for kind in ("core_roles", "optional_roles"):
         roles = [role for role in opportunity.get(kind) or () if isinstance(role, dict) and role.get("role_name")]
         able = [
-            Offer(role["role_name"], confidence(role.get("required_skills") or (), capabilities))
+            ClaimableRole(role["role_name"], compute_skill_coverage(role.get("required_skills") or (), capabilities))
             for role in roles
             if still_open is None or role["role_name"] in still_open
         ]
-        found += rotated([offer for offer in able if offer.confidence], fnv1a(agent_id))
+        found += rotate_items([offer for offer in able if offer.confidence], hash_fnv1a(agent_id))
     return found
 
 
-def _metadata(opportunity: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The metadata of an opportunity. All of its fields are optional."""
+def _get_opportunity_metadata(opportunity: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the metadata of an opportunity. All of its fields are optional."""
     found = opportunity.get("metadata")
     return found if isinstance(found, dict) else {}
 
 
-def rotated(items: Sequence[Any], by: int) -> list[Any]:
-    """The same items in the same order, from another starting point."""
+def rotate_items(items: Sequence[Any], by: int) -> list[Any]:
+    """Return the same items in the same cyclic order, beginning at position ``by``."""
     first = by % len(items) if items else 0
     return [*items[first:], *items[:first]]
 
@@ -141,35 +144,37 @@ def rotated(items: Sequence[Any], by: int) -> list[Any]:
 # --- the client -------------------------------------------------------------------------------------------------------
 
 
-class Client:
-    """The agent's connections to its coordinator."""
+class CoordinatorClient:
+    """Sends an agent's requests to its coordinator."""
 
-    def __init__(self, coordinator: Coordinator, habits: Habits, clock: Clock) -> None:
-        """Needs a running loop."""
+    def __init__(self, coordinator: CoordinatorEndpoint, habits: AgentTimings, clock: Clock) -> None:
+        """Create the client. This needs a running event loop."""
         self.habits, self.clock, self._url = habits, clock, coordinator.url.rstrip("/")
         bearer = {"Authorization": f"Bearer {coordinator.token}"} if coordinator.token else {}
         timeout = aiohttp.ClientTimeout(total=habits.patience)
-        self._session = aiohttp.ClientSession(headers=HEADERS | bearer, timeout=timeout)
+        self._session = aiohttp.ClientSession(headers=REQUEST_HEADERS | bearer, timeout=timeout)
 
-    async def post(self, path: str, document: Mapping[str, Any]) -> Answer | None:
-        """As ``_ask``. A repeated request has the same body."""
-        return await self._ask("POST", path, json.dumps(document).encode())
+    async def post(self, path: str, document: Mapping[str, Any]) -> CoordinatorResponse | None:
+        """Send a POST with retries, each with the same body. Return None if no response came."""
+        return await self._send_with_retries("POST", path, json.dumps(document).encode())
 
-    async def get(self, path: str) -> Answer | None:
-        """As ``_ask``."""
-        return await self._ask("GET", path, None)
+    async def get(self, path: str) -> CoordinatorResponse | None:
+        """Send a GET with retries. Return None if no response came."""
+        return await self._send_with_retries("GET", path, None)
 
-    async def _ask(self, method: str, path: str, body: bytes | None) -> Answer | None:
-        """Send a request, and repeat it if there is no answer or the server is busy. None if no answer came."""
-        answer, pauses = None, Backoff(self.habits.pause, PAUSE_MAX_SECONDS)
-        for _ in range(TRIES):
-            wait = pauses.failed()
+    async def _send_with_retries(self, method: str, path: str, body: bytes | None) -> CoordinatorResponse | None:
+        """Send a request, and retry it if there is no response or the server is busy. Return None if no response
+        came.
+        """
+        answer, pauses = None, Backoff(self.habits.pause, RETRY_PAUSE_MAX_SECONDS)
+        for _ in range(REQUEST_ATTEMPTS_MAX):
+            wait = pauses.next_pause_seconds()
             try:
                 async with self._session.request(method, self._url + path, data=body) as reply:
-                    answer = Answer(reply.status, _object(await reply.read()))
-                    if reply.status not in BUSY:
+                    answer = CoordinatorResponse(reply.status, _parse_json_object(await reply.read()))
+                    if reply.status not in RETRYABLE_STATUSES:
                         return answer
-                    wait = min(PAUSE_MAX_SECONDS, asked_for(heard(reply, b"")) or wait)
+                    wait = min(RETRY_PAUSE_MAX_SECONDS, parse_retry_after(build_http_reply(reply, b"")) or wait)
             except (aiohttp.ClientError, OSError, TimeoutError):
                 pass  # it may have arrived, so the same request is repeated
             await self.clock.sleep(wait)
@@ -180,7 +185,7 @@ class Client:
         await self._session.close()
 
 
-def _object(body: bytes) -> Mapping[str, Any]:
+def _parse_json_object(body: bytes) -> Mapping[str, Any]:
     try:
         found = json.loads(body)
     except ValueError:
@@ -191,61 +196,71 @@ def _object(body: bytes) -> Mapping[str, Any]:
 # --- the agent --------------------------------------------------------------------------------------------------------
 
 
-class Seat(NamedTuple):
-    """A role that the agent has, and its election; None if the election is not known."""
+class ClaimedRole(NamedTuple):
+    """Names a role that the agent has, and its election. The election is None if it is not known."""
 
     role: str
     election: int | None
 
 
-class Agent:
-    """One agent."""
+class SimulatedChorusAgent:
+    """Simulates one CHORUS agent, which registers, claims roles and completes tasks."""
 
-    def __init__(self, agent_id: str, capabilities: Sequence[str], endpoint: str, client: Client, say: Say) -> None:
-        """``endpoint`` is the address of its server; ``say`` receives messages about its actions."""
+    def __init__(
+        self, agent_id: str, capabilities: Sequence[str], endpoint: str, client: CoordinatorClient, say: MessagePrinter
+    ) -> None:
+        """Create the agent. ``endpoint`` is the address of its server, and ``say`` receives messages about its
+        actions.
+        """
         self.id, self.capabilities, self.endpoint = agent_id, tuple(capabilities), endpoint
         self._client, self._habits, self._clock, self._say = client, client.habits, client.clock, say
-        self.seats: dict[str, Seat] = {}
+        self.seats: dict[str, ClaimedRole] = {}
         """By council."""
         self.done: list[str] = []
         """The ids of completed tasks."""
         self._task = ""
         self._thoughts: dict[str, asyncio.Task[None]] = {}
 
-    async def live(self) -> None:
+    async def run(self) -> None:
         """Stay registered and look for work, until cancelled."""
         try:
-            await asyncio.gather(self._stay_known(), self._look_for_work())
+            await asyncio.gather(self._keep_registered(), self._poll_for_tasks())
         finally:
             for thought in self._thoughts.values():
                 thought.cancel()
             await self._client.close()
 
-    async def _stay_known(self) -> None:
+    async def _keep_registered(self) -> None:
         is_known = False
         while True:
-            answer = await (self._report() if is_known else self._register())
+            answer = await (self._report_status() if is_known else self._register())
             was_forgotten = is_known and answer is not None and answer.status == HTTPStatus.NOT_FOUND
-            is_known = not was_forgotten and (is_known or (answer is not None and answer.is_good))
+            is_known = not was_forgotten and (is_known or (answer is not None and answer.is_success))
             soon = was_forgotten or answer is None
             await self._clock.sleep(self._habits.pause if soon else self._habits.status_every)
 
-    async def _register(self) -> Answer | None:
-        told = {**self._self(), "name": self.id, "endpoint": self.endpoint, "status": "idle", "load": 0.0}
-        answer = await self._client.post("/api/v1/agents/register", told)
-        self._say(f"{self.id}: registers: {_words(answer)}")
+    async def _register(self) -> CoordinatorResponse | None:
+        body = {
+            **self._build_identity_fields(),
+            "name": self.id,
+            "endpoint": self.endpoint,
+            "status": "idle",
+            "load": 0.0,
+        }
+        answer = await self._client.post("/api/v1/agents/register", body)
+        self._say(f"{self.id}: registers: {_describe_response(answer)}")
         return answer
 
-    async def _report(self) -> Answer | None:
-        told = {"agent_id": self.id, "status": "busy" if self._task else "idle", "load": 0.75 if self._task else 0.05}
-        return await self._client.post(f"/api/v1/agents/{quote(self.id, safe='')}/status", told)
+    async def _report_status(self) -> CoordinatorResponse | None:
+        body = {"agent_id": self.id, "status": "busy" if self._task else "idle", "load": 0.75 if self._task else 0.05}
+        return await self._client.post(f"/api/v1/agents/{quote(self.id, safe='')}/status", body)
 
-    def _self(self) -> dict[str, Any]:
+    def _build_identity_fields(self) -> dict[str, Any]:
         return {"agent_id": self.id, "agent_name": self.id, "capabilities": list(self.capabilities)}
 
     # --- roles --------------------------------------------------------------------------------------------------------
 
-    def consider(self, opportunity: Mapping[str, Any]) -> None:
+    def handle_opportunity(self, opportunity: Mapping[str, Any]) -> None:
         """Start claiming a role in the background, so that the caller need not wait. Only one attempt per council runs
         at a time.
         """
@@ -255,89 +270,98 @@ class Agent:
             self._thoughts[council] = asyncio.ensure_future(self._claim_a_role(council, opportunity))
 
     async def _claim_a_role(self, council: str, opportunity: Mapping[str, Any]) -> None:
-        told_more = _metadata(opportunity)
-        election, held = told_more.get("election"), self.seats.get(council)
-        if held is not None and held.election == election and held.role not in told_more.get("open_roles", ()):
+        metadata = _get_opportunity_metadata(opportunity)
+        election, current_role = metadata.get("election"), self.seats.get(council)
+        if (
+            current_role is not None
+            and current_role.election == election
+            and current_role.role not in metadata.get("open_roles", ())
+        ):
             return
         self.seats.pop(council, None)
-        for offer in offers(opportunity, self.id, self.capabilities):
-            told = {
-                **self._self(),
+        for offer in list_claimable_roles(opportunity, self.id, self.capabilities):
+            body = {
+                **self._build_identity_fields(),
                 "role_name": offer.role,
                 "confidence": round(offer.confidence, 3),
                 "reasoning": f"{offer.confidence:.0%} of what it asks for",
                 "endpoint": self.endpoint,
                 "ucxl_address": opportunity.get("ucxl_address"),
             }
-            answer = await self._client.post(f"/api/v1/councils/{quote(council, safe='')}/claims", told)
-            self._say(f"{self.id}: claims {offer.role} of {council}: {_words(answer)}")
-            if answer is not None and answer.is_good:
-                self.seats[council] = Seat(offer.role, election)
+            answer = await self._client.post(f"/api/v1/councils/{quote(council, safe='')}/claims", body)
+            self._say(f"{self.id}: claims {offer.role} of {council}: {_describe_response(answer)}")
+            if answer is not None and answer.is_success:
+                self.seats[council] = ClaimedRole(offer.role, election)
                 return
             if answer is None or answer.status != HTTPStatus.CONFLICT:
                 return  # the coordinator asks again while a role is open
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
-    async def _look_for_work(self) -> None:
+    async def _poll_for_tasks(self) -> None:
         while True:
             await self._clock.sleep(self._habits.poll_every)
             answer = await self._client.get("/api/v1/tasks?status=open")
-            tasks = answer.document.get("tasks") if answer is not None and answer.is_good else None
+            tasks = answer.document.get("tasks") if answer is not None and answer.is_success else None
             listed = [str(task["id"]) for task in tasks or () if isinstance(task, dict) and task.get("id")]
-            for task in rotated(listed, fnv1a(self.id)):
+            for task in rotate_items(listed, hash_fnv1a(self.id)):
                 if await self._claim_task(task):
-                    await self._do(task)
+                    await self._complete_task(task)
                     break
 
     async def _claim_task(self, task: str) -> bool:
-        answer = await self._client.post(_of_task(task, "claim"), {**self._self(), "confidence": 0.87})
-        self._say(f"{self.id}: claims task {task}: {_words(answer)}")
-        return answer is not None and answer.is_good
+        answer = await self._client.post(
+            _build_task_path(task, "claim"), {**self._build_identity_fields(), "confidence": 0.87}
+        )
+        self._say(f"{self.id}: claims task {task}: {_describe_response(answer)}")
+        return answer is not None and answer.is_success
 
-    async def _do(self, task: str) -> None:
+    async def _complete_task(self, task: str) -> None:
         self._task = task
         await self._clock.sleep(self._habits.work)
-        told = {
+        body = {
             "agent_id": self.id,
             "result": f"{self.id} did {task}",
-            "artifacts": [f"ucxl://{self.id}:any@any:any/*^/{fnv1a(task):08x}"],
+            "artifacts": [f"ucxl://{self.id}:any@any:any/*^/{hash_fnv1a(task):08x}"],
             "confidence": 0.93,
             "duration_seconds": float(self._habits.work),
         }
-        for _ in range(COMPLETIONS_MAX):
-            answer = await self._client.post(_of_task(task, "complete"), told)
-            self._say(f"{self.id}: completes task {task}: {_words(answer)}")
-            if answer is not None and answer.is_good:
+        for _ in range(COMPLETION_ATTEMPTS_MAX):
+            answer = await self._client.post(_build_task_path(task, "complete"), body)
+            self._say(f"{self.id}: completes task {task}: {_describe_response(answer)}")
+            if answer is not None and answer.is_success:
                 self.done.append(task)
-            if answer is not None and (answer.is_good or answer.status == HTTPStatus.NOT_FOUND):
+            if answer is not None and (answer.is_success or answer.status == HTTPStatus.NOT_FOUND):
                 break
             await self._clock.sleep(self._habits.poll_every)
         self._task = ""
 
 
-def _of_task(task: str, what: str) -> str:
+def _build_task_path(task: str, what: str) -> str:
     return f"/api/v1/tasks/{quote(task, safe='')}/{what}"
 
 
-def _words(answer: Answer | None) -> str:
+def _describe_response(answer: CoordinatorResponse | None) -> str:
     if answer is None:
         return "no answer"
-    said = "" if answer.is_good else str(answer.document.get("error", ""))[:120]
-    return f"{answer.status} {said}".strip()
+    error_text = "" if answer.is_success else str(answer.document.get("error", ""))[:120]
+    return f"{answer.status} {error_text}".strip()
 
 
 # --- the server -------------------------------------------------------------------------------------------------------
 
 
-def application(agents: Mapping[str, Agent]) -> web.Application:
-    """The agents' HTTP application, with a base path for each. The agents run as long as the application."""
+def build_agents_app(agents: Mapping[str, SimulatedChorusAgent]) -> web.Application:
+    """Build the agents' HTTP application, with a base path for each agent.
+
+    The agents run as long as the application does.
+    """
     app = web.Application()
     for base, agent in agents.items():
-        _serve(app, base, agent)
+        _add_agent_routes(app, base, agent)
 
     async def living(_: web.Application) -> AsyncIterator[None]:
-        lives = [asyncio.ensure_future(agent.live()) for agent in agents.values()]
+        lives = [asyncio.ensure_future(agent.run()) for agent in agents.values()]
         yield
         for life in lives:
             life.cancel()
@@ -349,12 +373,12 @@ def application(agents: Mapping[str, Agent]) -> web.Application:
     return app
 
 
-def _serve(app: web.Application, base: str, agent: Agent) -> None:
+def _add_agent_routes(app: web.Application, base: str, agent: SimulatedChorusAgent) -> None:
     async def post_opportunity(request: web.Request) -> web.Response:
-        opportunity = _object(await request.read())
+        opportunity = _parse_json_object(await request.read())
         if not opportunity.get("council_id"):
             return web.json_response({"error": "an opportunity names its council_id"}, status=400)
-        agent.consider(opportunity)
+        agent.handle_opportunity(opportunity)
         return web.json_response({"status": "received", "agent_id": agent.id}, status=202)
 
     async def get_health(_: web.Request) -> web.Response:
@@ -364,8 +388,8 @@ def _serve(app: web.Application, base: str, agent: Agent) -> None:
     app.router.add_get(f"{base}/health", get_health)
 
 
-def named(agent_id: str, count: int) -> dict[str, str]:
-    """{base path: id}: a single agent at the root, or several, each under its own path."""
+def assign_agent_paths(agent_id: str, count: int) -> dict[str, str]:
+    """Map base paths to agent ids. A single agent is at the root, and each of several agents is under its own path."""
     if count == 1:
         return {"": agent_id}
     return {f"/agents/{agent_id}-{number}": f"{agent_id}-{number}" for number in range(1, count + 1)}
@@ -395,19 +419,21 @@ def named(agent_id: str, count: int) -> dict[str, str]:
 )
 @click.option(
     "--status-every",
-    type=SECONDS,
-    default=Habits().status_every,
+    type=POSITIVE_SECONDS_TYPE,
+    default=AgentTimings().status_every,
     show_default=True,
     help="Seconds between status reports.",
 )
 @click.option(
     "--poll-every",
-    type=SECONDS,
-    default=Habits().poll_every,
+    type=POSITIVE_SECONDS_TYPE,
+    default=AgentTimings().poll_every,
     show_default=True,
     help="Seconds between searches for tasks.",
 )
-@click.option("--work", type=SECONDS, default=Habits().work, show_default=True, help="Duration of a task.")
+@click.option(
+    "--work", type=POSITIVE_SECONDS_TYPE, default=AgentTimings().work, show_default=True, help="Duration of a task."
+)
 def main(
     whoosh: str | None,
     token: str,
@@ -425,31 +451,31 @@ def main(
     They register with the coordinator, claim council roles, and do tasks. Times are in seconds. The nodes need
     permission to connect to them, which those of `swoosh dev` have: [whoosh] agents = ["127.0.0.1:9100"].
     """
-    coordinator = Coordinator(whoosh or _dev_endpoint(), token)
-    host, port = _address(listen, reachable=not advertise)
-    listening = listen_on(host, port)
+    coordinator = CoordinatorEndpoint(whoosh or _find_dev_endpoint(), token)
+    host, port = _parse_listen_address(listen, reachable=not advertise)
+    listening = open_listening_socket(host, port)
     seen_at = f"[{host}]" if ":" in host else host
     base_url = advertise.rstrip("/") or f"http://{seen_at}:{listening.getsockname()[1]}"
-    habits = Habits(status_every=status_every, poll_every=poll_every, work=work)
-    skills = [tuple(filter(None, each.split(","))) for each in capabilities] or [CAPABILITIES]
+    habits = AgentTimings(status_every=status_every, poll_every=poll_every, work=work)
+    skills = [tuple(filter(None, each.split(","))) for each in capabilities] or [DEFAULT_CAPABILITIES]
 
     async def made() -> web.Application:
         agents = {}
-        for number, (base, name) in enumerate(named(agent_id, count).items()):
-            client = Client(coordinator, habits, SystemClock())
-            agents[base] = Agent(name, skills[number % len(skills)], base_url + base, client, click.echo)
-        return application(agents)
+        for number, (base, name) in enumerate(assign_agent_paths(agent_id, count).items()):
+            client = CoordinatorClient(coordinator, habits, SystemClock())
+            agents[base] = SimulatedChorusAgent(name, skills[number % len(skills)], base_url + base, client, click.echo)
+        return build_agents_app(agents)
 
-    serve(made(), listening, f"{count} at {base_url}")
+    serve_until_stopped(made(), listening, f"{count} at {base_url}")
 
 
-def _dev_endpoint() -> str:
-    if (dev := dev_record.running()) is None:
+def _find_dev_endpoint() -> str:
+    if (dev := dev_record.find_running_dev_cluster()) is None:
         raise click.UsageError("name the coordinator with --whoosh or WHOOSH_API_BASE_URL, or start `swoosh dev`")
     return dev.endpoints[0]
 
 
-def _address(text: str, *, reachable: bool) -> tuple[str, int]:
+def _parse_listen_address(text: str, *, reachable: bool) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     bare = host.strip("[]")
     if not (bare and port.isdecimal() and int(port) < 65_536):

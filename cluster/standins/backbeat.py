@@ -1,9 +1,10 @@
-"""``swoosh simulate backbeat``: simulates BACKBEAT's Pulse and Reverb on a NATS server, for tests and first steps.
+"""Implements ``swoosh simulate backbeat``, which simulates BACKBEAT's Pulse and Reverb on a NATS server, for tests and
+first steps.
 
-Pulse keeps the time. `spans` are the exact phases; random faults from a seed affect only the delivery of frames, never
-the time. Each frame is sent in the phase that it names, and its ``deadline_at`` is the end of that phase. It may arrive
-late, twice, after the next one, or not at all. Reverb reports each bar at the next downbeat, with the number of agents
-whose claims it received.
+Pulse keeps the time. `generate_phases` yields the exact phases. Random faults from a seed affect only the delivery of
+frames, never the time. Each frame is sent in the phase that it names, and its ``deadline_at`` is the end of that phase.
+It may arrive late, twice, after the next one, or not at all. Reverb reports each bar at the next downbeat, with the
+number of agents whose claims it received.
 
 The tempo changes by at most a tenth at a time, as the tempo guide requires. No node uses this module.
 """
@@ -20,27 +21,27 @@ from typing import Any, NamedTuple
 
 import click
 
-from cluster.network.outbound import Unreachable
+from cluster.network.outbound import UnreachableError
 from cluster.providers.beats import PHASES
 from cluster.providers.broker import Broker, BrokerAccess, BrokerConnection
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.runtime.process import until_stopped
+from cluster.runtime.process import run_until_stop_signal
 from cluster.runtime.randomness import SeededEntropy
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 
-TEMPO_STEP = 0.1
-"""The largest change of tempo at a time, as a share of the tempo."""
+TEMPO_CHANGE_RATIO_MAX = 0.1
+"""The tempo changes by at most this share of its value at a time."""
 TEMPO_MIN, TEMPO_MAX = 0.1, 1000.0
-SHARE = click.FloatRange(0, 1)
+FRACTION_OPTION_TYPE = click.FloatRange(0, 1)
 
 
-class Score(NamedTuple):
-    """The settings of a simulation.
+class BackbeatSimulationSettings(NamedTuple):
+    """Holds the settings of a simulation.
 
-    ``loss``, ``twice`` and ``disorder`` are shares of frames, from 0 to 1: never sent, sent again, and sent after the
-    next frame. ``jitter`` is the largest delay of a frame, as a share of its phase. The tempo changes every
-    ``tempo_every`` beats; at beat ``restart_at``, the beat count starts again. 0 means never.
+    ``loss``, ``twice`` and ``disorder`` are the shares of frames, from 0 to 1, that are never sent, sent again, and
+    sent after the next frame. ``jitter`` is the largest delay of a frame, as a share of its phase. The tempo changes
+    every ``tempo_every`` beats. At beat ``restart_at``, the beat count starts again. For these two, 0 means never.
     """
 
     cluster: str = "lab"
@@ -55,8 +56,10 @@ class Score(NamedTuple):
     restart_at: int = 0
 
 
-class Span(NamedTuple):
-    """One phase with its exact time, from ``from_ms`` until before ``to_ms`` (since 1970)."""
+class BeatPhase(NamedTuple):
+    """Describes one phase of a beat, which lasts from ``from_ms`` until just before ``to_ms`` (milliseconds since
+    1970).
+    """
 
     beat: int
     downbeat: bool
@@ -67,8 +70,8 @@ class Span(NamedTuple):
     to_ms: int
 
 
-class Sent(NamedTuple):
-    """A message to send: its time, order, the last word of its subject, and its content."""
+class ScheduledMessage(NamedTuple):
+    """Holds a message to send, with its time, its order, the last word of its subject, and its content."""
 
     at_ms: int
     order: int
@@ -76,8 +79,8 @@ class Sent(NamedTuple):
     message: dict[str, Any]
 
 
-def spans(score: Score, start_ms: int) -> Iterator[Span]:
-    """The phases of all beats, without end."""
+def generate_phases(score: BackbeatSimulationSettings, start_ms: int) -> Iterator[BeatPhase]:
+    """Yield the phases of all beats, without end."""
     entropy = SeededEntropy(f"pulse/{score.seed}")
     tempo, at_ms = score.tempo_bpm, float(start_ms)
     window = ""
@@ -85,47 +88,52 @@ def spans(score: Score, start_ms: int) -> Iterator[Span]:
         restarted = score.restart_at and number >= score.restart_at
         beat = number - score.restart_at if restarted else number
         if score.tempo_every and number and number % score.tempo_every == 0:
-            tempo = _changed(tempo, entropy)
+            tempo = _vary_tempo(tempo, entropy)
         downbeat = beat % score.bar == 0
         if downbeat:
             window = entropy.token(16).hex()
         length_ms = 60_000 / tempo
         edges = [round(at_ms + length_ms * third / len(PHASES)) for third in range(len(PHASES) + 1)]
         for place, phase in enumerate(PHASES):
-            yield Span(beat, downbeat, phase, window, tempo, edges[place], edges[place + 1])
+            yield BeatPhase(beat, downbeat, phase, window, tempo, edges[place], edges[place + 1])
         at_ms += length_ms
 
 
-def _changed(tempo: float, entropy: SeededEntropy) -> float:
+def _vary_tempo(tempo: float, entropy: SeededEntropy) -> float:
     """Change the tempo at random, in whole tenths of a beat per minute, by at most a tenth of its value."""
-    most = int(tempo * TEMPO_STEP * 10)
+    most = int(tempo * TEMPO_CHANGE_RATIO_MAX * 10)
     tenths = round(tempo * 10) + round((2 * entropy.random() - 1) * most)
     return min(max(tenths / 10, TEMPO_MIN), TEMPO_MAX)
 
 
-def messages(score: Score, played: Iterable[Span]) -> Iterator[Sent]:
-    """The messages for these phases, in the order of sending."""
+def schedule_messages(score: BackbeatSimulationSettings, played: Iterable[BeatPhase]) -> Iterator[ScheduledMessage]:
+    """Yield the messages for these phases, in the order of sending."""
     entropy, numbers = SeededEntropy(f"line/{score.seed}"), count()
-    waiting: list[Sent] = []
-    first: Span | None = None
-    last: Span | None = None
+    waiting: list[ScheduledMessage] = []
+    first: BeatPhase | None = None
+    last: BeatPhase | None = None
     for span in played:
         while waiting and waiting[0].at_ms <= span.from_ms:
             yield heapq.heappop(waiting)
         if first is None or span.window != first.window:
             if first is not None and last is not None:
-                heapq.heappush(waiting, Sent(span.from_ms, next(numbers), "report", report_of(first, last)))
+                heapq.heappush(
+                    waiting, ScheduledMessage(span.from_ms, next(numbers), "report", build_bar_report(first, last))
+                )
             first = span
         last = span
-        for at_ms in _times(score, span, entropy):
-            heapq.heappush(waiting, Sent(at_ms, next(numbers), "beat", frame_of(score.cluster, span)))
+        for at_ms in _draw_send_times(score, span, entropy):
+            heapq.heappush(
+                waiting, ScheduledMessage(at_ms, next(numbers), "beat", build_beat_frame(score.cluster, span))
+            )
     while waiting:
         yield heapq.heappop(waiting)
 
 
-def _times(score: Score, span: Span, entropy: SeededEntropy) -> list[int]:
-    """The times at which a frame is sent, normally one. Always draws five random numbers, so that one setting does not
-    change the effects of another.
+def _draw_send_times(score: BackbeatSimulationSettings, span: BeatPhase, entropy: SeededEntropy) -> list[int]:
+    """Return the times at which a frame is sent, normally one.
+
+    Always draw five random numbers, so that one setting does not change the effects of another.
     """
     lost, again, disordered, late, gap = (entropy.random() for _ in range(5))
     length_ms = span.to_ms - span.from_ms
@@ -136,8 +144,8 @@ def _times(score: Score, span: Span, entropy: SeededEntropy) -> list[int]:
     return [*times, at_ms + int(gap * 2 * length_ms)] if again < score.twice else times
 
 
-def frame_of(cluster: str, span: Span) -> dict[str, Any]:
-    """The frame of a phase (INT-A)."""
+def build_beat_frame(cluster: str, span: BeatPhase) -> dict[str, Any]:
+    """Build the frame of a phase (INT-A)."""
     return {
         "type": "backbeat.beatframe.v1",
         "cluster_id": cluster,
@@ -145,14 +153,14 @@ def frame_of(cluster: str, span: Span) -> dict[str, Any]:
         "downbeat": span.downbeat,
         "phase": span.phase,
         "hlc": f"{span.from_ms // 1000 & 0xFFFF:04x}:{PHASES.index(span.phase):04x}:0001",
-        "deadline_at": time_text(span.to_ms),
+        "deadline_at": format_timestamp(span.to_ms),
         "tempo_bpm": span.tempo_bpm,
         "window_id": span.window,
     }
 
 
-def report_of(first: Span, last: Span) -> dict[str, Any]:
-    """The report of the bar from ``first`` to ``last`` (INT-C)."""
+def build_bar_report(first: BeatPhase, last: BeatPhase) -> dict[str, Any]:
+    """Build the report of the bar from ``first`` to ``last`` (INT-C)."""
     return {
         "type": "backbeat.barreport.v1",
         "window_id": first.window,
@@ -170,14 +178,14 @@ def report_of(first: Span, last: Span) -> dict[str, Any]:
 # --- playing ----------------------------------------------------------------------------------------------------------
 
 
-class Reverb:
+class ReverbSimulator:
     """Counts the agents that sent a claim in the current bar."""
 
     def __init__(self) -> None:
         self._agents: set[str] = set()
 
-    def hear(self, data: bytes) -> None:
-        """Handle a claim. Other messages are ignored."""
+    def record_status_claim(self, data: bytes) -> None:
+        """Record the agent of a status claim, and ignore other messages."""
         try:
             claim = json.loads(data)
         except ValueError:
@@ -185,70 +193,71 @@ class Reverb:
         if isinstance(claim, dict) and claim.get("type") == "backbeat.statusclaim.v1":
             self._agents.add(str(claim.get("agent_id")))
 
-    def counted(self, report: dict[str, Any]) -> dict[str, Any]:
-        """The report with the number of agents. The next bar starts at zero."""
+    def add_agent_count(self, report: dict[str, Any]) -> dict[str, Any]:
+        """Return the report with the number of agents added, and reset that number for the next bar."""
         agents, self._agents = self._agents, set()
         return {**report, "agents_reporting": len(agents)}
 
 
-def _complain(text: str) -> None:
+def _print_error(text: str) -> None:
     click.echo(text, err=True)
 
 
-async def play(
+async def publish_beats(
     broker: Broker,
     url: str,
-    score: Score,
+    score: BackbeatSimulationSettings,
     clock: Clock,
     *,
     beats: int = 0,
-    span: Callable[[Span], None] | None = None,
-    complain: Callable[[str], object] = _complain,
+    span: Callable[[BeatPhase], None] | None = None,
+    complain: Callable[[str], object] = _print_error,
 ) -> None:
-    """Send the messages of `beats` beats to the broker; 0 means without end. Messages are lost while the broker is
-    unreachable, and ``complain`` is told.
+    """Send the messages of `beats` beats to the broker, or without end if it is 0.
+
+    While the broker is unreachable, messages are lost and reported to ``complain``.
 
     ``span`` is called with every phase before its messages are sent.
     """
-    reverb, line = Reverb(), None
-    heard = _told(_first(spans(score, clock.wall_us() // 1000), beats), span)
+    reverb, line = ReverbSimulator(), None
+    phases = _notify_each_phase(_take_first_beats(generate_phases(score, clock.wall_us() // 1000), beats), span)
     try:
-        for sent in messages(score, heard):
+        for sent in schedule_messages(score, phases):
             await clock.sleep(max(0.0, sent.at_ms / 1000 - clock.wall_us() / 1_000_000))
-            message = reverb.counted(sent.message) if sent.subject == "report" else sent.message
+            message = reverb.add_agent_count(sent.message) if sent.subject == "report" else sent.message
             subject = f"backbeat.{score.cluster}.{sent.subject}"
-            line = await _say(broker, url, line, reverb, subject, message, complain)
+            line = await _publish_message(broker, url, line, reverb, subject, message, complain)
     finally:
         if line is not None:
             await line.close()
 
 
-async def _say(
+async def _publish_message(
     broker: Broker,
     url: str,
     line: BrokerConnection | None,
-    reverb: Reverb,
+    reverb: ReverbSimulator,
     subject: str,
     message: dict[str, Any],
     complain: Callable[[str], object],
 ) -> BrokerConnection | None:
     try:
         if line is None or line.disconnect_reason is not None:
-            line = await broker.connect(url, ("backbeat.status.>",), reverb.hear)
+            line = await broker.connect(url, ("backbeat.status.>",), reverb.record_status_claim)
         await line.publish(subject, json.dumps(message).encode(), {})
-    except Unreachable as error:
+    except UnreachableError as error:
         complain(f"not sent: {error}")
     return line
 
 
-def _first(played: Iterator[Span], beats: int) -> Iterator[Span]:
+def _take_first_beats(played: Iterator[BeatPhase], beats: int) -> Iterator[BeatPhase]:
     for number, span in enumerate(played):
         if beats and number >= beats * len(PHASES):
             return
         yield span
 
 
-def _told(played: Iterator[Span], tell: Callable[[Span], None] | None) -> Iterator[Span]:
+def _notify_each_phase(played: Iterator[BeatPhase], tell: Callable[[BeatPhase], None] | None) -> Iterator[BeatPhase]:
     for span in played:
         if tell is not None:
             tell(span)
@@ -276,10 +285,14 @@ def _told(played: Iterator[Span], tell: Callable[[Span], None] | None) -> Iterat
 @click.option("--bar", default=4, show_default=True, type=click.IntRange(1), help="Beats per bar.")
 @click.option("--beats", default=0, show_default=True, help="How many beats; 0 means until stopped.")
 @click.option("--seed", default=0, show_default=True, help="The seed of all random faults.")
-@click.option("--jitter", default=0.0, show_default=True, type=SHARE, help="Largest delay, as a share of a phase.")
-@click.option("--loss", default=0.0, show_default=True, type=SHARE, help="Share of frames never sent.")
-@click.option("--twice", default=0.0, show_default=True, type=SHARE, help="Share of frames sent again.")
-@click.option("--disorder", default=0.0, show_default=True, type=SHARE, help="Share of frames sent after the next.")
+@click.option(
+    "--jitter", default=0.0, show_default=True, type=FRACTION_OPTION_TYPE, help="Largest delay, as a share of a phase."
+)
+@click.option("--loss", default=0.0, show_default=True, type=FRACTION_OPTION_TYPE, help="Share of frames never sent.")
+@click.option("--twice", default=0.0, show_default=True, type=FRACTION_OPTION_TYPE, help="Share of frames sent again.")
+@click.option(
+    "--disorder", default=0.0, show_default=True, type=FRACTION_OPTION_TYPE, help="Share of frames sent after the next."
+)
 @click.option(
     "--tempo-every", default=0, show_default=True, help="Beats from one change of tempo to the next; 0: none."
 )
@@ -292,5 +305,5 @@ def main(
     It sends a frame for each phase of a beat, and a report for each bar.
     """
     access = BrokerAccess(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
-    score = Score(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
-    asyncio.run(until_stopped(play(Nats(access), url, score, SystemClock(), beats=beats)))
+    score = BackbeatSimulationSettings(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
+    asyncio.run(run_until_stop_signal(publish_beats(Nats(access), url, score, SystemClock(), beats=beats)))

@@ -1,10 +1,10 @@
-"""``swoosh simulate kaching``: a simulated license authority, to try a cluster without a real one.
+"""Implements ``swoosh simulate kaching``, a simulated license authority for trying a cluster without a real one.
 
-It answers as the adapter expects by default (cluster/providers/kaching.py): one license, one client secret,
-and tokens in JWS compact form signed with its own Ed25519 key. `PATCH /control` changes its answers and faults while it
-runs. Nodes cannot tell it from a real authority.
+It responds as the adapter expects by default (cluster/providers/kaching.py). It has one license and one client secret,
+and signs tokens in JWS compact form with its own Ed25519 key. `PATCH /control` changes its responses and faults while
+it runs. Nodes cannot tell it from a real authority.
 
-It must never protect a real license: anyone who can reach its port can change its answers.
+It must never protect a real license, because anyone who can reach its port can change its responses.
 """
 
 from __future__ import annotations
@@ -24,30 +24,35 @@ from cluster.network.outbound import Reply
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.node_key import NodeKey
-from cluster.security.secret_files import write_private
-from cluster.standins.serving import add_control, changed, listen_on, serve
+from cluster.security.secret_files import write_private_file
+from cluster.standins.serving import (
+    add_control_routes,
+    merge_behaviour_fields,
+    open_listening_socket,
+    serve_until_stopped,
+)
 from swoosh import signing
 from swoosh.client import Key
-from swoosh.errors import UNREADABLE
-from swoosh.principal import CANONICAL
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.principal import CANONICAL_PREFIX
 
-SILENCE_SECONDS = 60.0
-SEALED = "kaching.secret.age"
-"""The file name of a node's encrypted copy of the client secret."""
+SILENT_OUTAGE_SECONDS = 60.0
+SEALED_SECRET_FILE_NAME = "kaching.secret.age"
+"""This file holds a node's encrypted copy of the client secret."""
 
 
-class Behaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The answers and faults of the authority. Times in milliseconds.
+class AuthorityBehaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Configures the responses and faults of the authority. Times are in milliseconds.
 
     Attributes:
-        status: the license's status in the next token.
-        life_ms: how long a token is valid.
-        grace_ms: the grace period that the token grants after its end; None leaves that to the cluster's settings.
-        latency_ms: the delay before each answer.
-        retry_after_s: answer 429 with this Retry-After; 0 turns this off.
-        outage: `error` answers 500, `reset` drops the connection, `silence` answers nothing.
-        clock_ms: the error of its clock.
-        forged: sign with a wrong key.
+        status: The next token gives the license this status.
+        life_ms: A token is valid for this long.
+        grace_ms: The token grants this grace period after its end. None leaves that to the cluster's settings.
+        latency_ms: Each response is delayed by this much.
+        retry_after_s: The authority responds with 429 and this Retry-After. 0 turns this off.
+        outage: `error` responds with 500, `reset` drops the connection, and `silence` sends no response.
+        clock_ms: The authority's clock is off by this much.
+        forged: The authority signs with a wrong key.
     """
 
     status: Literal["active", "grace", "suspended", "expired", "denied"] = "active"
@@ -60,11 +65,11 @@ class Behaviour(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     forged: bool = False
 
 
-class Authority:
-    """One license, and the key that signs its tokens. Does not handle connections."""
+class SimulatedLicenseAuthority:
+    """Issues signed tokens for one license. It does not handle connections."""
 
     def __init__(self, key: NodeKey, license_id: str, secret: str, clock: Clock) -> None:
-        self.behaviour = Behaviour()
+        self.behaviour = AuthorityBehaviour()
         self.asked = 0
         """The number of requests received."""
         self._key, self._license_id, self._secret, self._clock = key, license_id, secret, clock
@@ -72,69 +77,69 @@ class Authority:
 
     @property
     def public_key(self) -> str:
-        """The public key, 64 hex digits."""
-        return self._key.principal.removeprefix(CANONICAL)
+        """Return the public key as 64 hex digits."""
+        return self._key.principal.removeprefix(CANONICAL_PREFIX)
 
-    def change(self, members: dict[str, Any]) -> None:
-        """Change the behaviour.
+    def update_behaviour(self, members: dict[str, Any]) -> None:
+        """Change the given fields of the behaviour.
 
         Raises:
-            msgspec.ValidationError: a field or value is not valid.
+            msgspec.ValidationError: A field or value is not valid.
         """
-        self.behaviour = changed(self.behaviour, members)
+        self.behaviour = merge_behaviour_fields(self.behaviour, members)
 
-    def answer(self, license_id: str, authorization: str, body: bytes) -> Reply:
-        """A token, or an error. An unknown license gets a signed token with the status `denied`."""
-        says = self.behaviour
-        if says.outage == "error":
-            return _reply(500, error="an outage, as ordered")
-        if says.retry_after_s:
-            refused = _reply(429, error="too many questions")
-            return refused._replace(headers={"retry-after": str(says.retry_after_s)})
+    def handle_token_request(self, license_id: str, authorization: str, body: bytes) -> Reply:
+        """Reply with a token or an error. An unknown license gets a signed token with the status `denied`."""
+        behaviour = self.behaviour
+        if behaviour.outage == "error":
+            return _build_json_reply(500, error="an outage, as ordered")
+        if behaviour.retry_after_s:
+            refused = _build_json_reply(429, error="too many questions")
+            return refused._replace(headers={"retry-after": str(behaviour.retry_after_s)})
         if not compare_digest(authorization.encode(errors="replace"), f"Bearer {self._secret}".encode()):
-            return _reply(401, error="the client secret is wrong")
+            return _build_json_reply(401, error="the client secret is wrong")
         try:
             question = msgspec.json.decode(body, type=dict[str, Any])
-        except UNREADABLE as error:
-            return _reply(400, error=str(error))
-        status = says.status if license_id == self._license_id else "denied"
-        return _reply(200, token=self._token(license_id, status, question))
+        except DECODE_OR_DEPTH_ERRORS as error:
+            return _build_json_reply(400, error=str(error))
+        status = behaviour.status if license_id == self._license_id else "denied"
+        return _build_json_reply(200, token=self._sign_token(license_id, status, question))
 
-    def _token(self, license_id: str, status: str, question: dict[str, Any]) -> str:
-        says = self.behaviour
-        now_ms = self._clock.wall_us() // 1000 + says.clock_ms
+    def _sign_token(self, license_id: str, status: str, question: dict[str, Any]) -> str:
+        behaviour = self.behaviour
+        now_ms = self._clock.wall_us() // 1000 + behaviour.clock_ms
         claims: dict[str, Any] = {
             "license_id": license_id,
             "sub": question.get("cluster_id"),
             "nonce": question.get("nonce"),
             "iat": now_ms / 1000,
-            "exp": (now_ms + says.life_ms) / 1000,
+            "exp": (now_ms + behaviour.life_ms) / 1000,
             "status": status,
             "features": [],
         }
-        if says.grace_ms is not None:
-            claims["grace_until"] = (now_ms + says.life_ms + says.grace_ms) / 1000
-        signed = f"{_part({'alg': 'EdDSA', 'typ': 'JWT'})}.{_part(claims)}"
-        return f"{signed}.{signing.sign(self._other if says.forged else self._key.private, signed.encode())}"
+        if behaviour.grace_ms is not None:
+            claims["grace_until"] = (now_ms + behaviour.life_ms + behaviour.grace_ms) / 1000
+        signed = f"{_encode_jws_segment({'alg': 'EdDSA', 'typ': 'JWT'})}.{_encode_jws_segment(claims)}"
+        return f"{signed}.{signing.sign(self._other if behaviour.forged else self._key.private, signed.encode())}"
 
 
-def application(authority: Authority, clock: Clock) -> web.Application:
-    """The routes."""
+def build_authority_app(authority: SimulatedLicenseAuthority, clock: Clock) -> web.Application:
+    """Build the web application with the authority's routes."""
 
     async def post_token(request: web.Request) -> web.StreamResponse:
         authority.asked += 1
         await clock.sleep(authority.behaviour.latency_ms / 1000)
         if authority.behaviour.outage == "silence":
-            await clock.sleep(SILENCE_SECONDS)
+            await clock.sleep(SILENT_OUTAGE_SECONDS)
         if authority.behaviour.outage in ("reset", "silence") and request.transport is not None:
             request.transport.abort()
         authorization = request.headers.get("Authorization", "")
-        said = authority.answer(request.match_info["license_id"], authorization, await request.read())
+        said = authority.handle_token_request(request.match_info["license_id"], authorization, await request.read())
         return web.Response(status=said.status, headers=said.headers, body=said.body)
 
     app = web.Application()
     app.router.add_post("/v1/licenses/{license_id}/token", post_token)
-    add_control(app, authority)
+    add_control_routes(app, authority)
     return app
 
 
@@ -154,29 +159,39 @@ def main(host: str, port: int, license_id: str, directory: Path) -> None:
     swoosh keys seal DIRECTORY/kaching.secret --into NODE'S-DIRECTORY.
     """
     clock = SystemClock()
-    authority = Authority(_key(directory / "kaching.pem"), license_id, _secret(directory / "kaching.secret"), clock)
-    listening = listen_on(host, port)
+    authority = SimulatedLicenseAuthority(
+        _load_or_create_key(directory / "kaching.pem"),
+        license_id,
+        _load_or_create_secret(directory / "kaching.secret"),
+        clock,
+    )
+    listening = open_listening_socket(host, port)
     url = f"http://{host}:{listening.getsockname()[1]}"
-    named = {"url": url, "license_id": license_id, "secret": SEALED, "public_key": authority.public_key}
+    named = {
+        "url": url,
+        "license_id": license_id,
+        "secret": SEALED_SECRET_FILE_NAME,
+        "public_key": authority.public_key,
+    }
     section = "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
-    serve(application(authority, clock), listening, section)
+    serve_until_stopped(build_authority_app(authority, clock), listening, section)
 
 
-def _key(path: Path) -> NodeKey:
+def _load_or_create_key(path: Path) -> NodeKey:
     if not path.exists():
-        write_private(path, Key.generate().pem())
-    return NodeKey.of(load_pem_private_key(path.read_bytes(), password=None))
+        write_private_file(path, Key.generate().pem())
+    return NodeKey.from_private_key(load_pem_private_key(path.read_bytes(), password=None))
 
 
-def _secret(path: Path) -> str:
+def _load_or_create_secret(path: Path) -> str:
     if not path.exists():
-        write_private(path, SystemEntropy().token(32).hex().encode())
+        write_private_file(path, SystemEntropy().token(32).hex().encode())
     return path.read_text("ascii").strip()
 
 
-def _reply(status: int, **members: str) -> Reply:
+def _build_json_reply(status: int, **members: str) -> Reply:
     return Reply(status, {}, msgspec.json.encode(members))
 
 
-def _part(claims: dict[str, Any]) -> str:
+def _encode_jws_segment(claims: dict[str, Any]) -> str:
     return urlsafe_b64encode(msgspec.json.encode(claims)).rstrip(b"=").decode()

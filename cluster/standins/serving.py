@@ -1,4 +1,4 @@
-"""What the stand-ins that serve HTTP share: how they run, and a route by which their behaviour is changed."""
+"""Runs the simulators that serve HTTP, and gives them a route that changes their behaviour."""
 
 from __future__ import annotations
 
@@ -11,32 +11,32 @@ import click
 import msgspec
 from aiohttp import web
 
-from cluster.runtime.process import stop_signal
-from swoosh.errors import UNREADABLE
+from cluster.runtime.process import catch_stop_signals
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
-FAREWELL_SECONDS = 0.2
+SHUTDOWN_GRACE_SECONDS = 0.2
 
-B = TypeVar("B", bound=msgspec.Struct)
+BehaviourT = TypeVar("BehaviourT", bound=msgspec.Struct)
 
 
-class StandIn(Protocol[B]):
-    """A server that behaves as it is told. ``asked`` is the number of requests so far."""
+class ControllableSimulator(Protocol[BehaviourT]):
+    """Describes a simulated server whose behaviour can be changed. ``asked`` is the number of requests so far."""
 
-    behaviour: B
+    behaviour: BehaviourT
     asked: int
 
 
-def changed(behaviour: B, members: dict[str, Any]) -> B:
-    """The behaviour with other members.
+def merge_behaviour_fields(behaviour: BehaviourT, members: dict[str, Any]) -> BehaviourT:
+    """Return a copy of the behaviour with the given fields replaced.
 
     Raises:
-        msgspec.ValidationError: a member or value is not valid.
+        msgspec.ValidationError: A field or value is not valid.
     """
     return msgspec.convert({**msgspec.to_builtins(behaviour), **members}, type(behaviour))
 
 
-def add_control(app: web.Application, standin: StandIn[B]) -> None:
-    """``GET /control`` shows the behaviour, and ``PATCH /control`` changes some of its members."""
+def add_control_routes(app: web.Application, standin: ControllableSimulator[BehaviourT]) -> None:
+    """Add ``GET /control``, which shows the behaviour, and ``PATCH /control``, which changes some of its fields."""
 
     async def get_control(_: web.Request) -> web.Response:
         return web.json_response({**msgspec.to_builtins(standin.behaviour), "asked": standin.asked})
@@ -44,8 +44,8 @@ def add_control(app: web.Application, standin: StandIn[B]) -> None:
     async def patch_control(request: web.Request) -> web.Response:
         try:
             members = msgspec.json.decode(await request.read(), type=dict[str, Any])
-            standin.behaviour = changed(standin.behaviour, members)
-        except UNREADABLE as error:
+            standin.behaviour = merge_behaviour_fields(standin.behaviour, members)
+        except DECODE_OR_DEPTH_ERRORS as error:
             return web.json_response({"error": str(error)}, status=400)
         return await get_control(request)
 
@@ -53,22 +53,24 @@ def add_control(app: web.Application, standin: StandIn[B]) -> None:
     app.router.add_patch("/control", patch_control)
 
 
-def listen_on(host: str, port: int) -> socket.socket:
-    """Open the stand-in's port, or end the command with the reason."""
+def open_listening_socket(host: str, port: int) -> socket.socket:
+    """Open the simulator's port, or end the command with the reason."""
     try:
         return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:
         raise click.ClickException(f"cannot listen: {error.strerror}. Choose another port") from None
 
 
-def serve(app: web.Application | Awaitable[web.Application], listening: socket.socket, greeting: str) -> None:
+def serve_until_stopped(
+    app: web.Application | Awaitable[web.Application], listening: socket.socket, greeting: str
+) -> None:
     """Print the greeting, and serve until SIGTERM or SIGINT."""
 
     async def go() -> None:
-        stopped = stop_signal()
+        stopped = catch_stop_signals()
         click.echo(greeting)
         made = app if isinstance(app, web.Application) else await app
-        runner = web.AppRunner(made, access_log=None, shutdown_timeout=FAREWELL_SECONDS)
+        runner = web.AppRunner(made, access_log=None, shutdown_timeout=SHUTDOWN_GRACE_SECONDS)
         await runner.setup()
         try:
             await web.SockSite(runner, listening).start()

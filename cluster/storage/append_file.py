@@ -75,9 +75,9 @@ def append_lines(path: Path, lines: bytes, bytes_max: int = 0) -> None:
         file.seek(end)
         try:
             _write_all(file, lines)
-            system.sync(file.fileno())
+            system.sync_to_disk(file.fileno())
             if end == 0:  # the file may be new
-                durable.sync_names(path.parent)
+                durable.sync_directory(path.parent)
         except OSError:
             with suppress(OSError):
                 file.truncate(end)  # after a failed sync, these bytes may or may not be on disk

@@ -33,7 +33,7 @@ import msgspec
 from cluster.runtime import durable
 from cluster.storage.oldest_records import StoredStep
 from swoosh import canonical, wal
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_bytes
 from swoosh.state import BoardTask, FinishedTask
 
@@ -124,7 +124,7 @@ class DiskFolder:
             path = home / file.path
             _make_directory(path.parent)
             # An earlier leader may still be writing the same file, so the draft has a name of its own.
-            with durable.new_file(path, writer=f"{self._node_id}-{threading.get_native_id()}") as draft:
+            with durable.replace_file_atomically(path, writer=f"{self._node_id}-{threading.get_native_id()}") as draft:
                 draft.touch(mode=0o640)
                 draft.write_bytes(gzip.compress(b"".join(file.lines), compresslevel=6, mtime=0))
 
@@ -168,7 +168,7 @@ OpenFolder = Callable[[Path, str], ArchiveFolder]
 
 def _make_directory(path: Path) -> None:
     path.mkdir(mode=0o750, exist_ok=True)
-    durable.sync_names(path.parent)  # sync even if it existed: its creator may have been killed before the sync
+    durable.sync_directory(path.parent)  # sync even if it existed: its creator may have been killed before the sync
 
 
 # --- reading ----------------------------------------------------------------------------------------------------------
@@ -211,7 +211,7 @@ def read_steps(
     There may be gaps.
 
     Raises:
-        Corrupt: a file is damaged, does not have the records that its name says, or contradicts another.
+        CorruptDataError: a file is damaged, does not have the records that its name says, or contradicts another.
     """
     files = sorted(
         (int(matched[1]), int(matched[2]), place, name)
@@ -228,7 +228,7 @@ def read_steps(
                 break
             earlier = previous_steps.setdefault(each.seq, each)
             if earlier.step != each.step:
-                raise Corrupt(f"{earlier.path} and {each.path} differ in record {each.seq}")
+                raise CorruptDataError(f"{earlier.path} and {each.path} differ in record {each.seq}")
             if earlier is each and each.seq >= start:
                 yield each
 
@@ -240,13 +240,15 @@ def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: r
         for line in _read_lines(folder, path, _StepLine)
     ]
     try:
-        records = [wal.decode(step.record) for step in steps]
-    except Corrupt as error:
-        raise Corrupt(f"{path}: {error}") from None
+        records = [wal.decode_wal_record(step.record) for step in steps]
+    except CorruptDataError as error:
+        raise CorruptDataError(f"{path}: {error}") from None
     if len(records) != len(expected_seqs) or any(
         record.seq != seq for record, seq in zip(records, expected_seqs, strict=True)
     ):
-        raise Corrupt(f"{path} does not have exactly the records {expected_seqs[0]} to {expected_seqs.stop - 1}")
+        raise CorruptDataError(
+            f"{path} does not have exactly the records {expected_seqs[0]} to {expected_seqs.stop - 1}"
+        )
     return [(record.index, ArchivedStep(record.seq, step, path)) for record, step in zip(records, steps, strict=True)]
 
 
@@ -270,5 +272,5 @@ def read_tasks(folder: ArchiveFolder, path: PurePosixPath) -> dict[str, dict[str
 def _read_lines(folder: ArchiveFolder, path: PurePosixPath, kind: type[T]) -> list[T]:
     try:
         return msgspec.json.Decoder(kind).decode_lines(gzip.decompress(folder.read(path)))
-    except (OSError, EOFError, zlib.error, *UNREADABLE) as error:
-        raise Corrupt(f"{path} cannot be read: {error}") from None
+    except (OSError, EOFError, zlib.error, *DECODE_OR_DEPTH_ERRORS) as error:
+        raise CorruptDataError(f"{path} cannot be read: {error}") from None

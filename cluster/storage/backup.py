@@ -27,7 +27,7 @@ from cluster.runtime import durable
 from cluster.storage import history
 from cluster.storage.history import LogMark
 from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, SnapshotOffer
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_file
 
 FORMAT = 1
@@ -123,11 +123,11 @@ def open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
     Raises:
         FileExistsError: there is something at ``path``.
         OSError: it cannot be written.
-        Corrupt: what was written is not a whole archive.
+        CorruptDataError: what was written is not a whole archive.
     """
     if path.exists():
         raise FileExistsError(f"{path} exists, and is not overwritten")
-    with durable.new_file(path) as draft:
+    with durable.replace_file_atomically(path) as draft:
         with (
             open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file,
             gzip.GzipFile("", "wb", LEVEL, file, mtime=0) as compressed,
@@ -154,7 +154,7 @@ def prune_backups(directory: Path, cluster_id: str, keep: int) -> list[Path]:
             by_index[int(index)] = path
     old = [by_index[index] for index in sorted(by_index)[:-keep]]
     newest = max((path.stat().st_mtime for path in by_index.values()), default=0)
-    drafts = directory.glob(f"{cluster_id}-*{SUFFIX}{durable.DRAFT}")
+    drafts = directory.glob(f"{cluster_id}-*{SUFFIX}{durable.DRAFT_SUFFIX}")
     old += [path for path in drafts if path.stat().st_mtime < newest - DAY_SECONDS]
     for path in old:
         path.unlink()
@@ -165,7 +165,7 @@ def read_contents(path: Path) -> BackupContents:
     """Read the table of contents of a backup, without reading or verifying its other files.
 
     Raises:
-        Corrupt: it is no backup, or one of a newer format.
+        CorruptDataError: it is no backup, or one of a newer format.
         OSError: it cannot be read.
     """
     with _open_archive(path) as (_, members):
@@ -179,7 +179,7 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
     directories, which must exist.
 
     Raises:
-        Corrupt: it is no backup, cut, damaged, or of a newer format.
+        CorruptDataError: it is no backup, cut, damaged, or of a newer format.
         OSError: it cannot be read, or the files cannot be written.
     """
     targets = {STORE: store, HISTORY: history_directory}
@@ -189,11 +189,11 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
             member = members.next()
             content = None if member is None else members.extractfile(member)
             if member is None or content is None or member.name != folder + file.name:
-                raise Corrupt(f"{path} is damaged: {file.name} is not in its place")
+                raise CorruptDataError(f"{path} is damaged: {file.name} is not in its place")
             with _open_extraction_target(targets[folder], file.name) as copy:
                 actual_digest = digest_file(_copy_chunks(content, copy))
             if actual_digest != file.sha256:
-                raise Corrupt(f"{path} is damaged: {file.name} has {actual_digest}, and had {file.sha256}")
+                raise CorruptDataError(f"{path} is damaged: {file.name} has {actual_digest}, and had {file.sha256}")
         while plain.read(READ_BYTES):  # to the end, where the checksum of the whole is
             pass
     return contents
@@ -218,25 +218,25 @@ def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]
         with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as members:
             yield plain, members
     except _NO_ARCHIVE as error:
-        raise Corrupt(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
+        raise CorruptDataError(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
 
 
 def _parse_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
     first = members.next()
     head = None if first is None or first.name != HEAD else members.extractfile(first)
     if head is None:
-        raise Corrupt(f"{path} is no SWOOSH backup: it does not begin with {HEAD}")
+        raise CorruptDataError(f"{path} is no SWOOSH backup: it does not begin with {HEAD}")
     data = head.read()
     try:
         version = msgspec.json.decode(data, type=_FormatField).format
         if version != FORMAT:
-            raise Corrupt(f"{path} has format {version}; this release reads format {FORMAT}: use a newer one")
+            raise CorruptDataError(f"{path} has format {version}; this release reads format {FORMAT}: use a newer one")
         contents = msgspec.json.decode(data, type=BackupContents)
-    except UNREADABLE as error:
-        raise Corrupt(f"{path} is damaged: {HEAD}: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"{path} is damaged: {HEAD}: {error}") from None
     contents.offer.check_file_names()
     if invalid := [
         file.name for file in contents.history if not history.is_history_file_name(file.name) or file.size < 0
     ]:
-        raise Corrupt(f"{path} is damaged: {HEAD} names files that no history has: {invalid[:20]}")
+        raise CorruptDataError(f"{path} is damaged: {HEAD} names files that no history has: {invalid[:20]}")
     return contents

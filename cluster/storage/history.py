@@ -37,7 +37,7 @@ from cluster.runtime import durable
 from cluster.storage import kv
 from cluster.storage.store import Store
 from swoosh import canonical
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.machine import Position
 from swoosh.state import Row
 
@@ -155,7 +155,7 @@ class History:
             for path in filter(_parse_mark, self.directory.iterdir()):
                 if not (path / (STATE + SUFFIX)).exists():
                     shutil.rmtree(path, ignore_errors=True)
-            for draft in self.directory.glob(f"*/*{durable.DRAFT}"):
+            for draft in self.directory.glob(f"*/*{durable.DRAFT_SUFFIX}"):
                 draft.unlink()
             for part in parts[:-1]:
                 if total <= size and part.end.stamp_us >= since_us:
@@ -224,7 +224,7 @@ def read_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateHeader, 
     """Read the state with which a part begins. Return its header, and the rows of the wanted projects.
 
     Raises:
-        Corrupt: the file is damaged.
+        CorruptDataError: the file is damaged.
     """
     with _open_frames(part.path / (STATE + SUFFIX)) as frames:
         opening, rows = _decode_frame(next(frames), StateHeader), list[Row]()
@@ -239,7 +239,7 @@ def read_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
     """Yield the log entries of a part of the history, in order.
 
     Raises:
-        Corrupt: a file is damaged.
+        CorruptDataError: a file is damaged.
     """
     for mark in part.logs:
         with _open_frames(part.path / f"{mark}{SUFFIX}") as frames:
@@ -260,19 +260,19 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
     """Read length-prefixed frames with ``read`` until it returns nothing, and yield the encoded value of each.
 
     Raises:
-        Corrupt: the data ends in the middle of a frame.
+        CorruptDataError: the data ends in the middle of a frame.
     """
     while head := read(LENGTH_BYTES):
         data = read(size := int.from_bytes(head))
         if len(data) != size or len(head) != LENGTH_BYTES:
-            raise Corrupt("the file is cut")
+            raise CorruptDataError("the file is cut")
         yield data
 
 
 @contextmanager
 def _open_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
     """Open a new compressed file, which gets its name once all of it is on disk. After an error nothing is left."""
-    with durable.new_file(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
+    with durable.replace_file_atomically(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
         file.write(encode_frame(FORMAT))
         yield file
 
@@ -283,17 +283,17 @@ def _open_frames(path: Path) -> Iterator[Iterator[bytes]]:
         with gzip.open(path) as file:
             frames = read_frames(file.read)
             if (version := _decode_frame(next(frames), int)) != FORMAT:
-                raise Corrupt(f"format {version}; this release reads format {FORMAT}")
+                raise CorruptDataError(f"format {version}; this release reads format {FORMAT}")
             yield frames
-    except (gzip.BadGzipFile, EOFError, zlib.error, StopIteration, Corrupt) as error:
-        raise Corrupt(f"{path} cannot be read: {error or 'it is cut'}") from None
+    except (gzip.BadGzipFile, EOFError, zlib.error, StopIteration, CorruptDataError) as error:
+        raise CorruptDataError(f"{path} cannot be read: {error or 'it is cut'}") from None
 
 
 def _decode_frame(data: bytes, kind: Any) -> Any:
     try:
         return msgspec.msgpack.decode(data, type=kind)
-    except UNREADABLE as error:
-        raise Corrupt(f"a value does not decode: {error}") from None
+    except DECODE_OR_DEPTH_ERRORS as error:
+        raise CorruptDataError(f"a value does not decode: {error}") from None
 
 
 def _parse_mark(path: Path) -> LogMark | None:

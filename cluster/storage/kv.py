@@ -43,9 +43,9 @@ from rocksdict import (
 )
 
 from cluster.runtime import exits, system
-from cluster.runtime.durable import new_file, sync_path
+from cluster.runtime.durable import replace_file_atomically, sync_path
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import lower_threads
+from cluster.runtime.process import lower_thread_priority
 from cluster.security import owners
 from cluster.storage import endless_records
 
@@ -156,7 +156,7 @@ class RocksKeyValue:
             exit_on_open_error(path, error)
         # Callers go before flushes and compactions. But these need their share of a busy core, not only its idle time:
         # RocksDB slows all writes down when 20 tables of a family wait for a compaction, and stops them at 36.
-        lower_threads("rocksdb:")
+        lower_thread_priority("rocksdb:")
         self._tables = {family: self._db.get_column_family(family.value) for family in Family}
         self._handles = {family: self._db.get_column_family_handle(family.value) for family in Family}
         # rocksdict stores its own settings in a plain file that RocksDB does not sync.
@@ -246,7 +246,7 @@ class RocksKeyValue:
                 # A synced write would hold the interpreter's lock, and so block all other threads, for as long as the
                 # disk takes. This call syncs the log with everything written to it, and lets other threads run.
                 self._db.flush_wal(True)
-                system.flush_drive(self.path)
+                system.flush_drive_cache(self.path)
         except Exception as error:
             self._exit_on_error("write", error)
 
@@ -255,7 +255,7 @@ class RocksKeyValue:
         try:
             for table in self._tables.values():
                 table.flush()
-            system.flush_drive(self.path)
+            system.flush_drive_cache(self.path)
         except Exception as error:
             self._exit_on_error("flush", error)
 
@@ -362,7 +362,7 @@ class RocksKeyValue:
     def _exit_on_error(self, operation: str, error: Exception) -> NoReturn:
         _exit_if_unexpected(self.path, error)
         code = ExitCode.DAMAGED if _is_damage(error) else ExitCode.DISK
-        exits.fatal(code, f"store {operation} failed", path=str(self.path), error=str(error))
+        exits.exit_fatally(code, f"store {operation} failed", path=str(self.path), error=str(error))
 
 
 def _build_options(create: bool) -> Options:
@@ -413,14 +413,17 @@ def exit_on_open_error(path: Path, error: Exception) -> NoReturn:
     _exit_if_unexpected(path, error)
     text = str(error)
     if "Permission denied" in text or "Operation not permitted" in text:
-        code, reason = ExitCode.MISCONFIGURED, f"the store is closed: {owners.refusal(path, path.parent)}"
+        code, reason = (
+            ExitCode.MISCONFIGURED,
+            f"the store is closed: {owners.explain_permission_error(path, path.parent)}",
+        )
     elif refused := next((outcome for part, outcome in _REFUSED_BY_SYSTEM.items() if part in text), None):
         code, reason = refused
     elif "/LOCK:" in text and not _is_damage(error):
         reason, code = "another process has the store open", ExitCode.UNAVAILABLE
     else:
         reason, code = "the store cannot be opened", ExitCode.DAMAGED
-    exits.fatal(code, reason, path=str(path), error=text)
+    exits.exit_fatally(code, reason, path=str(path), error=text)
 
 
 def _is_damage(error: Exception) -> bool:
@@ -434,7 +437,7 @@ def _exit_if_unexpected(path: Path, error: Exception) -> None:
     disk.
     """
     if type(error) is not Exception and not isinstance(error, OSError | DbClosedError):
-        exits.unforeseen("unexpected exception while the store was in use", error, path=str(path))
+        exits.exit_on_unhandled_error("unexpected exception while the store was in use", error, path=str(path))
 
 
 class MemoryKeyValue:
@@ -576,10 +579,10 @@ def is_open(path: Path) -> bool:
 def replace_file(path: Path, data: bytes) -> None:
     """Replace a plain file of the node durably, as `new_file` does. An error of the disk ends the process."""
     try:
-        with new_file(path) as draft:
+        with replace_file_atomically(path) as draft:
             draft.write_bytes(data)
     except OSError as error:
-        exits.fatal(ExitCode.DISK, "a file cannot be replaced", path=str(path), error=str(error))
+        exits.exit_fatally(ExitCode.DISK, "a file cannot be replaced", path=str(path), error=str(error))
 
 
 def free_bytes(path: Path) -> int:
@@ -601,6 +604,6 @@ def sync_directory(path: Path) -> None:
 def sync_descriptor(descriptor: int) -> None:
     """Sync an open file to disk. If that fails, the process ends."""
     try:
-        system.sync(descriptor)
+        system.sync_to_disk(descriptor)
     except OSError as error:
-        exits.fatal(ExitCode.DISK, "sync failed", error=str(error))
+        exits.exit_fatally(ExitCode.DISK, "sync failed", error=str(error))

@@ -39,7 +39,7 @@ from __future__ import annotations
 import struct
 
 from cluster.storage.kv import Family
-from swoosh.hashing import PREFIX
+from swoosh.hashing import HASH_PREFIX
 
 APPLIED = b"applied"
 GENESIS = b"genesis"
@@ -122,7 +122,7 @@ def first_signer_key(project: str) -> bytes:
 
 def decision_id_key(dr_id: str) -> bytes:
     """Return the key under which a Decision Record is found by its id, ``sha256-<64 hex>``."""
-    return _BY_ID + bytes.fromhex(dr_id.removeprefix(PREFIX))
+    return _BY_ID + bytes.fromhex(dr_id.removeprefix(HASH_PREFIX))
 
 
 def delivery_key(outbox: str, project: str) -> bytes:

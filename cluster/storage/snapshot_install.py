@@ -33,9 +33,9 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue, StoreMissing
-from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import digest_file
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 FIRST_STORE = "store"
 CURRENT_NAME = "CURRENT_STORE"
@@ -64,7 +64,7 @@ def in_thread(work: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
         try:
             return await asyncio.to_thread(work, *arguments, **options)
         except OSError as error:
-            exits.fatal(ExitCode.DISK, "a checkpoint cannot be received", error=str(error))
+            exits.exit_fatally(ExitCode.DISK, "a checkpoint cannot be received", error=str(error))
 
     return run
 
@@ -81,7 +81,7 @@ class SnapshotOffer(msgspec.Struct, frozen=True):
     """A snapshot that a peer offers for download: the peer's name, the snapshot's manifest, and its files."""
 
     donor: str
-    manifest: Manifest
+    manifest: SnapshotManifest
     files: tuple[SnapshotFile, ...]
 
     def check_file_names(self) -> None:
@@ -89,13 +89,15 @@ class SnapshotOffer(msgspec.Struct, frozen=True):
         names = [file.name for file in self.files]
         bad = [name for name in names if not _FILE.fullmatch(name) or name == OFFER_NAME]
         if bad or len(set(names)) != len(names) or min((file.size for file in self.files), default=-1) < 0:
-            raise Corrupt(f"the offer from {self.donor} contains file names that are not allowed: {names[:20]}")
+            raise CorruptDataError(
+                f"the offer from {self.donor} contains file names that are not allowed: {names[:20]}"
+            )
 
 
 class ReadyMarker(msgspec.Struct, frozen=True):
     """The content of `install.ready`: the state that was received, and the name its store will have."""
 
-    manifest: Manifest
+    manifest: SnapshotManifest
     store: str
 
 
@@ -106,9 +108,9 @@ def current_store_path(data: Path) -> Path:
     except FileNotFoundError:
         return data / FIRST_STORE
     except (OSError, UnicodeDecodeError) as error:
-        exits.fatal(ExitCode.DAMAGED, "the name of the store in use cannot be read", error=str(error))
+        exits.exit_fatally(ExitCode.DAMAGED, "the name of the store in use cannot be read", error=str(error))
     if not _STORE.fullmatch(name):
-        exits.fatal(ExitCode.DAMAGED, f"{CURRENT_NAME} does not name a store", name=name[:80])
+        exits.exit_fatally(ExitCode.DAMAGED, f"{CURRENT_NAME} does not name a store", name=name[:80])
     return data / name
 
 
@@ -120,7 +122,7 @@ class DirectoryInbox:
             wrong. It takes seconds, so it must not run on the event loop.
     """
 
-    def __init__(self, data: Path, check: Callable[[Path, Manifest], Awaitable[str | None]]) -> None:
+    def __init__(self, data: Path, check: Callable[[Path, SnapshotManifest], Awaitable[str | None]]) -> None:
         self._data, self._check = data, check
         self._incoming = data / INCOMING_NAME
 
@@ -130,7 +132,7 @@ class DirectoryInbox:
         """Return the offer of the checkpoint being received, or None if there is none or some of its files are gone."""
         try:
             offer = msgspec.json.decode((self._incoming / OFFER_NAME).read_bytes(), type=SnapshotOffer)
-        except (OSError, *UNREADABLE):
+        except (OSError, *DECODE_OR_DEPTH_ERRORS):
             return None
         return offer if all((self._incoming / file.name).exists() for file in offer.files) else None
 
@@ -188,7 +190,7 @@ class DirectoryInbox:
 
     # --- at the next start --------------------------------------------------------------------------------------------
 
-    def ready_manifest(self) -> Manifest | None:
+    def ready_manifest(self) -> SnapshotManifest | None:
         """Return the manifest of the checkpoint that the next start will make the store, or None."""
         ready = self._read_ready_marker()
         return None if ready is None else ready.manifest
@@ -205,14 +207,14 @@ class DirectoryInbox:
     def open_incoming(self) -> RocksKeyValue:
         """Open the ready checkpoint. Raise Corrupt if files are missing or damaged, so that it is fetched again."""
         try:
-            with exits.raised():
+            with exits.raise_instead_of_exiting():
                 return RocksKeyValue.open(self._incoming)
         except StoreMissing:
-            raise Corrupt(f"{self._incoming} was removed") from None
-        except exits.Stopped as stop:
+            raise CorruptDataError(f"{self._incoming} was removed") from None
+        except exits.FatalExit as stop:
             if stop.code is ExitCode.DAMAGED:
-                raise Corrupt(f"{stop.reason}: {stop.facts}") from None
-            exits.fatal(stop.code, stop.reason, **stop.facts)
+                raise CorruptDataError(f"{stop.reason}: {stop.facts}") from None
+            exits.exit_fatally(stop.code, stop.reason, **stop.facts)
 
     def switch_store(self) -> None:
         """Make the ready checkpoint the store, durably, and remove the old one."""
@@ -244,8 +246,8 @@ class DirectoryInbox:
             return msgspec.json.decode(path.read_bytes(), type=ReadyMarker)
         except FileNotFoundError:
             return None
-        except (OSError, *UNREADABLE) as error:
-            exits.fatal(ExitCode.DAMAGED, "install.ready cannot be read", path=str(path), error=str(error))
+        except (OSError, *DECODE_OR_DEPTH_ERRORS) as error:
+            exits.exit_fatally(ExitCode.DAMAGED, "install.ready cannot be read", path=str(path), error=str(error))
 
 
 def _remove_old_store(store: Path) -> None:
@@ -267,14 +269,14 @@ class MemoryInbox:
     def __init__(
         self,
         make: Callable[[], MemoryKeyValue] = MemoryKeyValue,
-        check: Callable[[KeyValue, Manifest], str | None] = lambda store, manifest: None,
+        check: Callable[[KeyValue, SnapshotManifest], str | None] = lambda store, manifest: None,
     ) -> None:
         self._make, self._check = make, check
         self.store = make()
         self._offer: SnapshotOffer | None = None
         self._files: dict[str, bytes] = {}
         self._arrived: MemoryKeyValue | None = None
-        self._manifest: Manifest | None = None
+        self._manifest: SnapshotManifest | None = None
 
     def crash(self) -> None:
         """Simulate a power cut, which loses a checkpoint that was not marked as ready.
@@ -310,7 +312,7 @@ class MemoryInbox:
     async def discard(self) -> None:
         self._offer, self._files, self._arrived = None, {}, None
 
-    def ready_manifest(self) -> Manifest | None:
+    def ready_manifest(self) -> SnapshotManifest | None:
         return self._manifest
 
     def is_moved(self) -> bool:

@@ -14,7 +14,7 @@ from typing import Protocol
 
 from cluster.runtime.clock import Clock
 from cluster.storage.snapshot_install import READ_BYTES, SnapshotFile, SnapshotOffer
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 LOAN_SECONDS = 60.0
 """A borrower that has sent no request for this long has found another donor, or has died."""
@@ -23,7 +23,7 @@ LOAN_SECONDS = 60.0
 class SnapshotSource(Protocol):
     """The methods that a storage of snapshots needs so that peers can download from it (see snapshots.py)."""
 
-    def manifests(self) -> list[Manifest]: ...
+    def manifests(self) -> list[SnapshotManifest]: ...
 
     async def files(self, index: int) -> tuple[SnapshotFile, ...]:
         """Return the files of the complete snapshot at `index`."""
@@ -69,7 +69,7 @@ class SnapshotDonor:
         """Return whether a peer is reading this snapshot."""
         return self.loan is not None and self.loan.index == index
 
-    def newest_manifest(self) -> Manifest | None:
+    def newest_manifest(self) -> SnapshotManifest | None:
         """Return the manifest of the newest snapshot, or None if there is none."""
         return max(self._shelf.manifests(), key=lambda manifest: manifest.last_applied_index, default=None)
 

@@ -31,9 +31,9 @@ from pathlib import Path
 import structlog
 
 from cluster.runtime import exits
-from cluster.runtime.clock import Bell, Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle, WakeupSignal
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.together import end_all, until_one_ends
+from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
 from cluster.storage.snapshot_install import SnapshotFile, hash_file, read_chunk
@@ -41,10 +41,10 @@ from cluster.storage.snapshot_turns import ALONE, SnapshotSchedule
 from cluster.storage.store import Store
 from swoosh import snapshot
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.hashing import digest_file
 from swoosh.machine import Applied, Machine
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 KEPT = 2
 MIN_INTERVAL_SECONDS = 60.0
@@ -110,7 +110,7 @@ class SnapshotTaker:
         self._reverb_transitions = frozenset(_find_reverb_transitions(chart))
         self._kept = shelf.manifests()
         self._first_after, self._apart = first_after, apart
-        self._scheduled: Handle | None = None
+        self._scheduled: TimerHandle | None = None
         self._due = turns.next_section_start(self._newest_index)
         self._removed = 0
         self._requested = asyncio.Event()
@@ -124,13 +124,13 @@ class SnapshotTaker:
         self._checking: asyncio.Future[str | None] | None = None
         self._lock = asyncio.Lock()  # guards no state: the shelf works on one snapshot at a time
         self._is_replacing = self._was_replaced = False
-        self._replaced = Bell()
+        self._replaced = WakeupSignal()
         self.verified = 0
         """The index of the newest snapshot that this process has taken and checked. No log entry before it is needed
         any more, not even for the next check."""
 
     @property
-    def newest(self) -> Manifest | None:
+    def newest(self) -> SnapshotManifest | None:
         """The manifest of the newest snapshot, or None."""
         return self._kept[-1] if self._kept else None
 
@@ -143,7 +143,7 @@ class SnapshotTaker:
     def _newest_index(self) -> int:
         return self._kept[-1].last_applied_index if self._kept else 0
 
-    def manifests(self) -> list[Manifest]:
+    def manifests(self) -> list[SnapshotManifest]:
         """Return the manifests of all snapshots, oldest first."""
         return list(self._kept)
 
@@ -171,7 +171,7 @@ class SnapshotTaker:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
         await self._clock.sleep(self._first_after + self._seconds_until_turn(machine.position.index))
         self.force()
-        await until_one_ends(self._keep_taking(machine), self._keep_checking(), self._replace_after_removals())
+        await run_until_first_ends(self._keep_taking(machine), self._keep_checking(), self._replace_after_removals())
 
     async def _replace_after_removals(self) -> None:
         """Request new snapshots after retention has removed many records, until cancelled.
@@ -203,7 +203,7 @@ class SnapshotTaker:
             self._taken.clear()
             if self._newest_index > self.verified and not await self._check_newest():
                 continue
-            await self._replaced.rest(self._clock, self._min_interval)
+            await self._replaced.wait_for_wakeup(self._clock, self._min_interval)
             if not self._taken.is_set():
                 self._may_take.set()
 
@@ -224,7 +224,7 @@ class SnapshotTaker:
             try:
                 await asyncio.wait([checking])
             finally:
-                await end_all([] if checking.done() else [checking])
+                await cancel_and_wait([] if checking.done() else [checking])
             if checking.cancelled():
                 return False
             if (contradiction := checking.result()) is not None and self._on_contradiction is not None:
@@ -241,7 +241,7 @@ class SnapshotTaker:
         async with self._lock:
             self._is_replacing = self._was_replaced = True
             try:
-                await end_all([] if self._checking is None else [self._checking])
+                await cancel_and_wait([] if self._checking is None else [self._checking])
                 self._kept, self._needed, self._check_began = [], (0,), None
                 self._recall()
                 await self._shelf.clear()
@@ -251,9 +251,9 @@ class SnapshotTaker:
             finally:
                 self._is_replacing = False
                 self._taken.set()
-                self._replaced.ring()
+                self._replaced.wake()
 
-    async def take(self, machine: Machine) -> Manifest:
+    async def take(self, machine: Machine) -> SnapshotManifest:
         """Take a snapshot now. If nothing was applied since the newest one, return that one instead.
 
         ``machine`` must be the one that commits to the store.
@@ -261,7 +261,7 @@ class SnapshotTaker:
         async with self._lock:
             return await self._take_locked(machine)
 
-    async def _take_locked(self, machine: Machine) -> Manifest:
+    async def _take_locked(self, machine: Machine) -> SnapshotManifest:
         self._due = self.turns.next_section_start(machine.position.index)
         if self._scheduled is not None:
             self._scheduled.cancel()
@@ -269,7 +269,7 @@ class SnapshotTaker:
         await self._shelf.prepare(self._store.kv)
         while not self._may_write():
             await self._clock.sleep(STALLED_SECONDS)
-        manifest = snapshot.describe(machine, self._store.last_hlc)
+        manifest = snapshot.build_manifest(machine, self._store.last_hlc)
         index = manifest.last_applied_index
         if self._kept and index <= self._newest_index:
             return self._kept[-1]
@@ -316,14 +316,14 @@ class DiskSnapshotStorage:
     def path(self, index: int) -> Path:
         return self._root / str(index)
 
-    def manifests(self) -> list[Manifest]:
+    def manifests(self) -> list[SnapshotManifest]:
         """Return the manifests of the complete snapshots, oldest first."""
         manifests = []
         for path in self._root.glob("*"):  # an operator may have removed the directory, too
             if path.name.isdecimal() and (path / MANIFEST_NAME).exists():
                 try:
                     manifests.append(read_manifest(path))
-                except (Corrupt, OSError) as error:
+                except (CorruptDataError, OSError) as error:
                     _log.warning("a snapshot is unusable", path=str(path), error=str(error))
         return sorted(manifests, key=lambda manifest: manifest.last_applied_index)
 
@@ -346,7 +346,7 @@ class DiskSnapshotStorage:
         except OSError:
             self._staged = store.staging
 
-    async def finish(self, manifest: Manifest, drop: list[int]) -> None:
+    async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
         """Make the snapshot complete and durable, and remove those at ``drop``."""
         await self._run_in_thread(lambda: self.finish_blocking(manifest, drop))
 
@@ -390,7 +390,7 @@ class DiskSnapshotStorage:
         self._working = asyncio.get_running_loop().run_in_executor(None, work)
         await asyncio.shield(self._working)  # a thread cannot be cancelled, so `wait_until_idle` still waits for it
 
-    def finish_blocking(self, manifest: Manifest, drop: Sequence[int] = ()) -> None:
+    def finish_blocking(self, manifest: SnapshotManifest, drop: Sequence[int] = ()) -> None:
         """Make the snapshot complete and durable and remove those at ``drop``, in the calling thread."""
         path = self.path(manifest.last_applied_index)
         try:
@@ -407,7 +407,7 @@ class DiskSnapshotStorage:
                 (self.path(index) / MANIFEST_NAME).unlink(missing_ok=True)
                 shutil.rmtree(self.path(index), ignore_errors=True)
         except OSError as error:
-            exits.fatal(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
+            exits.exit_fatally(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
 
 
 class MemorySnapshotStorage:
@@ -415,14 +415,14 @@ class MemorySnapshotStorage:
 
     def __init__(self) -> None:
         self._taken: dict[int, MemoryKeyValue] = {}
-        self._manifests: dict[int, Manifest] = {}
+        self._manifests: dict[int, SnapshotManifest] = {}
         self._dumped = b""
         """The copy that was listed last, as the file in which it is sent. Only one is lent at a time."""
 
     def path(self, index: int) -> Path:
         return Path(str(index))
 
-    def manifests(self) -> list[Manifest]:
+    def manifests(self) -> list[SnapshotManifest]:
         return [self._manifests[index] for index in sorted(self._manifests)]
 
     async def prepare(self, store: KeyValue) -> None:
@@ -437,7 +437,7 @@ class MemorySnapshotStorage:
         """Return the copy of the store that the snapshot at this index holds."""
         return self._taken[index]
 
-    async def finish(self, manifest: Manifest, drop: list[int]) -> None:
+    async def finish(self, manifest: SnapshotManifest, drop: list[int]) -> None:
         self._manifests[manifest.last_applied_index] = manifest
         for index in drop:
             del self._manifests[index], self._taken[index]
@@ -469,14 +469,14 @@ def is_snapshot_directory(path: Path) -> bool:
     )
 
 
-def read_manifest(path: Path) -> Manifest:
+def read_manifest(path: Path) -> SnapshotManifest:
     """Read the manifest of the snapshot at ``path``.
 
     Raises:
         OSError: the snapshot has no manifest.
-        Corrupt: the manifest does not decode.
+        CorruptDataError: the manifest does not decode.
     """
-    return snapshot.decode((path / MANIFEST_NAME).read_bytes())
+    return snapshot.decode_manifest((path / MANIFEST_NAME).read_bytes())
 
 
 @contextmanager
@@ -505,7 +505,7 @@ def remove_copies(directory: Path, process: int) -> None:
 
 def _find_reverb_transitions(chart: Chart) -> Iterator[str]:
     """Yield the names of the transitions that move a project's execution into REVERB."""
-    for transition in (row for each in chart.every() for row in each.transitions()):
+    for transition in (row for each in chart.list_all_charts() for row in each.transitions()):
         entered = {target for source, target in transition.targets.items() if source != target}
         if transition.region == "execution" and "REVERB" in entered:
             yield transition.name

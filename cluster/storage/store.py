@@ -25,15 +25,15 @@ from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch
 from swoosh import canonical, idempotency, state, submission
-from swoosh.entry import CheckpointItem, DeliveredItem, MarkItem, PassedOverItem
-from swoosh.errors import UNDECODABLE, Corrupt
-from swoosh.facts import Known
-from swoosh.hlc import HLC, ZERO
+from swoosh.entry import CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem
+from swoosh.errors import DECODE_ERRORS, CorruptDataError
+from swoosh.facts import StoredFact
+from swoosh.hlc import HLC, ZERO_HLC
 from swoosh.idempotency import LedgerEntry
-from swoosh.machine import Applied, HeadSummary, Position
+from swoosh.machine import Applied, Position, ProjectHeadHashes
 from swoosh.outcome import Refused
-from swoosh.retention import Removal
-from swoosh.state import Erasure, Head, Project, RemovedRecords, Retention, Row
+from swoosh.retention import RecordRemoval
+from swoosh.state import Erasure, Project, ProjectHeadRow, RemovedRecords, RetentionRegion, Row
 from swoosh.wal import WalRecord
 
 ORIGIN = Position(0, 0, 0)
@@ -99,10 +99,10 @@ class FirstRecord(msgspec.Struct, frozen=True):
 class Store:
     """Reads and writes the replicated state and its records in a key-value store.
 
-    It implements ``swoosh.machine.Source``, and is the only writer of the families that hold the state.
+    It implements ``swoosh.machine.StateSource``, and is the only writer of the families that hold the state.
 
     Raises:
-        Corrupt: the store holds no state, or its position fails its checksum.
+        CorruptDataError: the store holds no state, or its position fails its checksum.
     """
 
     def __init__(self, kv: KeyValue) -> None:
@@ -129,12 +129,12 @@ class Store:
             meta: documents kept beside the state; ``genesis`` is needed to verify the store by itself.
         """
         if kv.get(Family.META, layout.APPLIED) is not None:
-            exits.fatal(ExitCode.DAMAGED, "the store already holds a state")
+            exits.exit_fatally(ExitCode.DAMAGED, "the store already holds a state")
         batch = KeyValueBatch()
         for name, document in meta.items():
             _put_with_checksum(batch, Family.META, name.encode(), document)
         _put_rows(batch, rows)
-        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(position, ZERO))
+        _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(position, ZERO_HLC))
         kv.write(batch, sync=True)
         return cls(kv)
 
@@ -143,7 +143,7 @@ class Store:
     def commit(self, applied: Applied) -> None:
         """Write everything an entry changed, and its index, in one batch. Entries must come in order, each once."""
         if applied.position.index != self._position.index + 1:
-            exits.fatal(
+            exits.exit_fatally(
                 ExitCode.BUG,
                 "an entry would be stored out of order",
                 index=applied.position.index,
@@ -163,20 +163,20 @@ class Store:
             match note:
                 case CheckpointItem():
                     self._put_checkpoint(batch, Checkpoint(*note, applied.position.stamp_us))
-                case DeliveredItem(outbox, upto):
+                case OutboxDeliveredItem(outbox, upto):
                     for project, seq in upto:
                         self._put_delivered(batch, outbox, project, seq)
-                case PassedOverItem(outbox, project, seq):
+                case OutboxSkippedItem(outbox, project, seq):
                     self._put_delivered(batch, outbox, project, seq)
                     row = layout.passed_over_key(outbox, project, seq)
                     _put_with_checksum(batch, Family.OUTBOX, row, canonical.encode(tuple(note)))
-                case MarkItem():
+                case HashRequestItem():
                     pass  # nodes only report these; nothing is stored
         _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
         self.kv.write(batch, sync=False)
         self._position, self._last_hlc = applied.position, last_hlc
 
-    def _remove_records(self, batch: KeyValueBatch, removal: Removal, applied: Applied) -> None:
+    def _remove_records(self, batch: KeyValueBatch, removal: RecordRemoval, applied: Applied) -> None:
         """Add to the batch the deletion of a project's removed records, with their decisions, keys and submissions."""
         project = removal.project
         if not removal.after:
@@ -200,7 +200,7 @@ class Store:
         for key, _ in self._iterate_rows(Family.SUBMISSION, start, end):
             batch.delete(Family.SUBMISSION, key)
 
-    def _erase_records(self, batch: KeyValueBatch, removal: Removal, index: int) -> None:
+    def _erase_records(self, batch: KeyValueBatch, removal: RecordRemoval, index: int) -> None:
         """Add to the batch the deletion of all records of a project, however many there are.
 
         The rows that lead from the id of a Decision Record to its number stay: finding them would take too long, and
@@ -209,7 +209,7 @@ class Store:
         for family in (Family.WAL, Family.DECISION, Family.SUBMISSION, Family.LEDGER):
             batch.delete_range(family, *layout.prefix_range(removal.project))
         for key, data in self._iterate_rows(Family.OUTBOX, *layout.all_passed_over_range()):
-            if _decode_json("record passed over", data, PassedOverItem).project == removal.project:
+            if _decode_json("record passed over", data, OutboxSkippedItem).project == removal.project:
                 batch.delete(Family.OUTBOX, key)
         _put_with_checksum(batch, Family.META, layout.ERASED, canonical.encode(index))
         self.erased_at = index
@@ -282,11 +282,11 @@ class Store:
         """Return the position of the last applied log entry."""
         return self._position
 
-    def projects(self) -> Iterator[tuple[str, HeadSummary]]:
+    def projects(self) -> Iterator[tuple[str, ProjectHeadHashes]]:
         """Yield all projects in the order of their ids, with the hashes from their head rows."""
         for key, data in self._iterate_rows(Family.HEAD):
             head = _decode_json("head row", data, dict[str, Any])
-            yield key.decode(), HeadSummary(head["state_hash"], head["wal_head"], head["ledger_digest"])
+            yield key.decode(), ProjectHeadHashes(head["state_hash"], head["wal_head"], head["ledger_digest"])
 
     def first_records(self) -> Iterator[bytes]:
         """Yield each project's first WAL record, or its ``FirstRecord`` if that was removed, in the order of the
@@ -300,19 +300,19 @@ class Store:
         """Load a project and verify it against its head row. Return None if the project does not exist.
 
         Raises:
-            Corrupt: its rows are damaged, or their hash differs from the one in the head row.
+            CorruptDataError: its rows are damaged, or their hash differs from the one in the head row.
         """
         rows = self.rows(project_id)
         if not rows:
             return None
         with _report_decode_errors(project_id):
-            return _verify_state_hash(state.project_from_rows(project_id, rows), rows[0][1])
+            return _verify_state_hash(state.load_project_from_rows(project_id, rows), rows[0][1])
 
     def rows(self, project_id: str) -> list[tuple[tuple[str, ...], bytes]]:
         """Return the rows of a project, the head row first, or an empty list if the project does not exist.
 
         Raises:
-            Corrupt: a row fails its checksum, or the head row is missing.
+            CorruptDataError: a row fails its checksum, or the head row is missing.
         """
         rows = [
             (layout.decode_row_path(key), data)
@@ -321,7 +321,7 @@ class Store:
         head = self._read_row(Family.HEAD, layout.join_key(project_id))
         if head is None:
             if rows:
-                raise Corrupt(f"project {project_id} has lost its head row")
+                raise CorruptDataError(f"project {project_id} has lost its head row")
             return []
         return [((project_id,), head), *rows]
 
@@ -331,7 +331,7 @@ class Store:
         Entries applied meanwhile do not matter: the project is read as it was at the first step.
 
         Raises:
-            Corrupt: its rows are damaged, or their hash differs from the one in the head row.
+            CorruptDataError: its rows are damaged, or their hash differs from the one in the head row.
         """
         remaining = self._iterate_rows(Family.PROJECT, *layout.prefix_range(project_id))
         first = next(remaining, None)  # start the iteration now, so that it and the head read next show the same moment
@@ -340,23 +340,23 @@ class Store:
             return
         rows = ((layout.decode_row_path(key), data) for key, data in chain([] if first is None else [first], remaining))
         with _report_decode_errors(project_id):
-            project = yield from state.project_in_steps(project_id, chain([((project_id,), head)], rows))
+            project = yield from state.load_project_in_steps(project_id, chain([((project_id,), head)], rows))
             _verify_state_hash(project, head)
 
-    def head(self, project_id: str) -> Head | None:
+    def head(self, project_id: str) -> ProjectHeadRow | None:
         """Return a project's state hash and the last hashes of its chains, or None if the project does not exist."""
         data = self._read_row(Family.HEAD, layout.join_key(project_id))
-        return None if data is None else _decode_json("head row", data, Head)
+        return None if data is None else _decode_json("head row", data, ProjectHeadRow)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
         """Return the stored outcome for an idempotency key, or None if the key has not been used."""
         data = self._read_row(Family.LEDGER, layout.join_key(project_id, idem_key))
-        return None if data is None else idempotency.decode(data)
+        return None if data is None else idempotency.decode_ledger_entry(data)
 
-    def facts(self) -> Iterator[Known]:
+    def facts(self) -> Iterator[StoredFact]:
         """Yield the newest fact of each kind and subject."""
         for _, data in self._iterate_rows(Family.REGISTRY):
-            yield _decode_json("fact", data, Known)
+            yield _decode_json("fact", data, StoredFact)
 
     def fact(self, key: bytes) -> bytes | None:
         """Return the stored bytes of a fact, by its key in the family."""
@@ -372,10 +372,10 @@ class Store:
         """Return who has erased a project and when, or None if it was not erased. This reads only one row."""
         return self.retention(project_id).erasure or None
 
-    def retention(self, project_id: str) -> Retention:
+    def retention(self, project_id: str) -> RetentionRegion:
         """Return a project's own retention period, and what has been removed from it. This reads only one row."""
         data = self._read_row(*layout.row_key((project_id, "retention")))
-        return Retention() if data is None else _decode_json("retention", data, Retention)
+        return RetentionRegion() if data is None else _decode_json("retention", data, RetentionRegion)
 
     def first_seq(self, project_id: str) -> int:
         """Return the sequence number of a project's oldest record that is not removed."""
@@ -419,10 +419,10 @@ class Store:
         data = self._read_row(Family.OUTBOX, layout.delivery_key(outbox, project_id))
         return 0 if data is None else layout.decode_number(data)
 
-    def passed_over_records(self, outbox: str) -> Iterator[PassedOverItem]:
+    def passed_over_records(self, outbox: str) -> Iterator[OutboxSkippedItem]:
         """Yield the records that an outbox has skipped on an admin's request, by project and sequence number."""
         for _, data in self._iterate_rows(Family.OUTBOX, *layout.passed_over_range(outbox)):
-            yield _decode_json("record passed over", data, PassedOverItem)
+            yield _decode_json("record passed over", data, OutboxSkippedItem)
 
     def rejections(self, project_id: str | None, signer: str | None) -> Iterator[list[bytes]]:
         """Search this node's recorded refusals, newest first. None matches every project or signer.
@@ -477,7 +477,7 @@ class Store:
     def _read_applied(self) -> tuple[Position, HLC]:
         raw = self._read_row(Family.META, layout.APPLIED)
         if raw is None:
-            raise Corrupt("the store holds no state: it was never created, or it has lost its position")
+            raise CorruptDataError("the store holds no state: it was never created, or it has lost its position")
         index, term, stamp_us, ms, counter = _APPLIED.unpack(raw)
         return Position(index, term, stamp_us), HLC(ms, counter)
 
@@ -527,14 +527,14 @@ def _pack_applied(position: Position, last_hlc: HLC) -> bytes:
 def _report_decode_errors(project_id: str) -> Iterator[None]:
     try:
         yield
-    except (KeyError, TypeError, *UNDECODABLE) as error:
-        raise Corrupt(f"project {project_id} does not decode: {error!r}") from None
+    except (KeyError, TypeError, *DECODE_ERRORS) as error:
+        raise CorruptDataError(f"project {project_id} does not decode: {error!r}") from None
 
 
 def _verify_state_hash(project: Project, head_row: bytes) -> Project:
-    claimed = state.stored_head(head_row).state_hash
+    claimed = state.decode_head_row(head_row).state_hash
     if project.state_hash != claimed:
-        raise Corrupt(f"project {project.id} hashes to {project.state_hash}, its head row says {claimed}")
+        raise CorruptDataError(f"project {project.id} hashes to {project.state_hash}, its head row says {claimed}")
     return project
 
 
@@ -546,8 +546,8 @@ def _refusal_matches(note: bytes, project_id: str | None, signer: str | None) ->
 def _decode_json(what: str, data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
-    except UNDECODABLE as error:
-        raise Corrupt(f"{what} does not decode: {error}") from None
+    except DECODE_ERRORS as error:
+        raise CorruptDataError(f"{what} does not decode: {error}") from None
 
 
 def _put_with_checksum(batch: KeyValueBatch, family: Family, key: bytes, value: bytes) -> None:
@@ -558,11 +558,11 @@ def unwrap_row(family: Family, key: bytes, row: bytes) -> bytes:
     """Verify a row's checksum, and return the row's data without it.
 
     Raises:
-        Corrupt: the checksum does not match the content; the text names both checksums.
+        CorruptDataError: the checksum does not match the content; the text names both checksums.
     """
     value, expected = row[_CRC_BYTES:], _checksum(key, row[_CRC_BYTES:])
     if row[:_CRC_BYTES] != expected:
-        raise Corrupt(
+        raise CorruptDataError(
             f"a row of {family.value} fails its checksum: {key!r} "
             f"has {row[:_CRC_BYTES].hex()}, its content {expected.hex()}"
         )

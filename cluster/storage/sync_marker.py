@@ -70,7 +70,7 @@ class FileWitness:
         try:
             slots = [os.pread(self._descriptor, _SLOT.size, slot * _SECTOR) for slot in (0, 1)]
         except OSError as error:
-            exits.fatal(ExitCode.DISK, "witness read failed", error=str(error))
+            exits.exit_fatally(ExitCode.DISK, "witness read failed", error=str(error))
         marks = [mark for mark in map(_decode_slot, slots) if mark is not None]
         return max(marks, key=lambda mark: mark.sequence, default=None)
 
@@ -78,7 +78,7 @@ class FileWitness:
         try:
             os.pwrite(self._descriptor, _encode_slot(mark), (mark.sequence % 2) * _SECTOR)
         except OSError as error:
-            exits.fatal(ExitCode.DISK, "witness write failed", error=str(error))
+            exits.exit_fatally(ExitCode.DISK, "witness write failed", error=str(error))
 
     def sync(self) -> None:
         kv.sync_descriptor(self._descriptor)

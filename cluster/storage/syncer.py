@@ -192,4 +192,4 @@ def _notify_loop(loop: asyncio.AbstractEventLoop, finished: Callable[[], None]) 
 
 def _exit_on_hung_sync() -> None:
     runbook = "docs/troubleshooting.md#a-disk-is-slow-or-full"
-    exits.fatal(ExitCode.DISK, "a sync did not finish", seconds=HANG_SECONDS, next=runbook)
+    exits.exit_fatally(ExitCode.DISK, "a sync did not finish", seconds=HANG_SECONDS, next=runbook)

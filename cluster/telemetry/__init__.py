@@ -1,4 +1,4 @@
-"""Metrics and log lines.
+"""Provides metrics and log lines.
 
-Telemetry only observes: it must not change what the node does, and no secret may pass through it.
+Telemetry only observes. It must not change what the node does, and no secret may pass through it.
 """

@@ -1,9 +1,9 @@
-"""Log lines, one JSON object each (Brief §10).
+"""Writes log lines, each as one JSON object (Brief §10).
 
 A line about an applied transition always carries the hashes before and after, the transition, its clock value, window,
 project and index. The encoder escapes texts from outside and cuts long ones, so that they cannot forge a line or fill a
-disk. Signatures, keys and tokens are never logged: values under such names are replaced at any depth, and so is
-everything that policy recognises as a secret, wherever it is.
+disk. Signatures, keys and tokens are never logged. Values under such names are replaced at any depth, and so is
+everything that the policy recognises as a secret, wherever it is.
 """
 
 from __future__ import annotations
@@ -23,51 +23,54 @@ from typing import Any, TextIO, cast
 import structlog
 
 from cluster.runtime import system
-from cluster.runtime.clock import Clock, stand_still
-from cluster.runtime.exits import Redact
-from swoosh.hlc import time_text
+from cluster.runtime.clock import Clock, sleep_blocking
+from cluster.runtime.exits import Redactor
+from swoosh.hlc import format_timestamp
 from swoosh.machine import Applied
 from swoosh.wal import WalRecord
 
 TEXT_CHARS_MAX = 1_024
-HELD_CHARS_MAX = 1 << 20
+WRITE_BACK_INTERVAL_CHARS = 1 << 20
 QUEUED_CHARS_MAX = 4 << 20
-TOGETHER_SECONDS = 0.01
-"""Lines that come within this time are written together, because each change of threads costs as much as a line."""
-LAST_SECONDS = 1.0
-"""How long the end of the process waits for a reader of the log."""
+WRITE_BATCH_SECONDS = 0.01
+"""Lines that arrive within this time are written together, because each switch of threads costs as much as a line."""
+FINAL_FLUSH_TIMEOUT_SECONDS = 1.0
+"""An ending process waits this long for a reader of the log."""
 LIST_ITEMS_MAX = 32
-DEPTH_MAX = 4
-HIDDEN = "[HIDDEN]"
-_CHOSEN = ("project", "signer", "idem_key", "window_id")
-"""The fields of a transition's line whose text comes from callers."""
-_SECRET = ("signature", "token", "secret", "password", "private", "authorization", "credential", "votes")
+NESTING_DEPTH_MAX = 4
+HIDDEN_PLACEHOLDER = "[HIDDEN]"
+_CALLER_SUPPLIED_FIELDS = ("project", "signer", "idem_key", "window_id")
+"""The text of these fields in a transition's line comes from callers."""
+_SECRET_FIELD_WORDS = ("signature", "token", "secret", "password", "private", "authorization", "credential", "votes")
 
-_outputs: list[_Output] = []
-"""Where this process logs to; empty until `configure` runs."""
-_transitions_to: list[tuple[_Output, Clock, Redact, str]] = []
-"""Where `transitions` writes. Empty until `configure` runs, or when lines of this level are switched off."""
+_log_outputs: list[_NonBlockingLogStream] = []
+"""Holds the output to which this process logs. It is empty until `configure_logging` runs."""
+_transition_log_targets: list[tuple[_NonBlockingLogStream, Clock, Redactor, str]] = []
+"""Holds the target to which `log_transitions` writes.
+
+It is empty until `configure_logging` runs, and when lines of this level are switched off.
+"""
 
 
-def configure(stream: TextIO, clock: Clock, redact: Redact, *, node: str, level: int = logging.INFO) -> None:
+def configure_logging(stream: TextIO, clock: Clock, redact: Redactor, *, node: str, level: int = logging.INFO) -> None:
     """Send every log line of this process to `stream`, each naming the node."""
 
     def stamp(_logger: Any, _method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-        event["time"] = time_text(clock.wall_us() // 1000)
+        event["time"] = format_timestamp(clock.wall_us() // 1000)
         event["node"] = node
         return event
 
-    if not _outputs or _outputs[0].stream is not stream:
-        _outputs[:] = [_Output(stream)]
-    [output] = _outputs
-    _transitions_to[:] = [(output, clock, redact, node)] if level <= logging.INFO else []
-    logging.basicConfig(handlers=[_Bridge()], level=logging.WARNING, force=True)
+    if not _log_outputs or _log_outputs[0].stream is not stream:
+        _log_outputs[:] = [_NonBlockingLogStream(stream)]
+    [output] = _log_outputs
+    _transition_log_targets[:] = [(output, clock, redact, node)] if level <= logging.INFO else []
+    logging.basicConfig(handlers=[_LibraryLogHandler()], level=logging.WARNING, force=True)
     structlog.configure(
         processors=[
             structlog.stdlib.add_log_level,
             stamp,
             structlog.processors.format_exc_info,
-            bounded(redact),
+            build_sanitizing_processor(redact),
             structlog.processors.JSONRenderer(serializer=json.dumps),
         ],
         wrapper_class=structlog.make_filtering_bound_logger(level),
@@ -76,14 +79,16 @@ def configure(stream: TextIO, clock: Clock, redact: Redact, *, node: str, level:
     )
 
 
-class _Output:
-    """A stream that counts and drops what it cannot write: a missing reader or a full disk must not stop the node.
+class _NonBlockingLogStream:
+    """Writes log text to a stream, and counts and drops the text that it cannot write.
 
-    A write to a pipe or a terminal waits until somebody reads, which may be never. So a thread does it.
+    A missing reader or a full disk must not stop the node.
+
+    A write to a pipe or a terminal waits until somebody reads, which may be never. So a thread does those writes.
     """
 
     dropped = 0
-    """Writes of this process that failed, or found the queue full."""
+    """Counts the writes of this process that failed, or found the queue full."""
 
     def __init__(self, stream: TextIO) -> None:
         self.stream = stream
@@ -92,45 +97,47 @@ class _Output:
         self._queue: SimpleQueue[str | threading.Event] | None = None
         self._queued = self._taken = 0
         """Characters that the callers have put into the queue, and that the thread has written."""
-        if _may_wait(stream):
+        if _may_block_on_write(stream):
             self._queue = SimpleQueue()
-            threading.Thread(target=self._run, args=(self._queue, stream.fileno()), daemon=True).start()
+            threading.Thread(target=self._drain_queue, args=(self._queue, stream.fileno()), daemon=True).start()
 
     def write(self, text: str) -> None:
         if self._queue is None:
-            self._write(text)
+            self._write_directly(text)
         elif self._queued - self._taken < QUEUED_CHARS_MAX:
             self._queued += len(text)
             self._queue.put(text)
         else:
-            _Output.dropped += 1
+            _NonBlockingLogStream.dropped += 1
 
-    def finish(self, text: str) -> None:
+    def write_final_text(self, text: str) -> None:
         """Write a last text, and return when it is written, or soon if nobody reads."""
         if self._queue is None:
-            self._write(text)
+            self._write_directly(text)
         else:
             is_written = threading.Event()
             self._queue.put(text)
             self._queue.put(is_written)
-            is_written.wait(LAST_SECONDS)
+            is_written.wait(FINAL_FLUSH_TIMEOUT_SECONDS)
 
-    def _write(self, text: str) -> None:
+    def _write_directly(self, text: str) -> None:
         try:
             self.stream.write(text)
             self.stream.flush()
         except (OSError, ValueError):
-            _Output.dropped += 1
+            _NonBlockingLogStream.dropped += 1
         self._held += len(text)
-        if self._held >= HELD_CHARS_MAX:
+        if self._held >= WRITE_BACK_INTERVAL_CHARS:
             self._held = 0
             system.begin_write_back(self.stream)  # else minutes of log go out at once, and delay the store's syncs
 
-    def _run(self, queue: SimpleQueue[str | threading.Event], descriptor: int) -> None:
-        """Write to the file descriptor directly: the interpreter cannot exit while a thread is blocked in a stream."""
+    def _drain_queue(self, queue: SimpleQueue[str | threading.Event], descriptor: int) -> None:
+        """Write the queued texts to the file descriptor directly, because the interpreter cannot exit while a
+        thread is blocked in a stream.
+        """
         while True:
             if queue.empty():
-                stand_still(TOGETHER_SECONDS)
+                sleep_blocking(WRITE_BATCH_SECONDS)
             match queue.get():
                 case str(text):
                     rest = text.encode()
@@ -138,24 +145,24 @@ class _Output:
                         while rest:
                             rest = rest[os.write(descriptor, rest) :]
                     except OSError:
-                        _Output.dropped += 1
+                        _NonBlockingLogStream.dropped += 1
                     self._taken += len(text)
                 case is_written:
                     is_written.set()
 
     def flush(self) -> None:
-        """Do nothing: every line is flushed when it is written."""
+        """Do nothing, since every line is flushed when it is written."""
 
 
-def _may_wait(stream: TextIO) -> bool:
-    """Whether a write may wait for a reader."""
+def _may_block_on_write(stream: TextIO) -> bool:
+    """Return whether a write to the stream may have to wait for a reader."""
     try:
         return not stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
     except (OSError, ValueError):  # it is no file, or closed
         return False
 
 
-class _Bridge(logging.Handler):
+class _LibraryLogHandler(logging.Handler):
     """Formats log lines of libraries in the same way, including asyncio's about failed tasks."""
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -166,33 +173,36 @@ class _Bridge(logging.Handler):
         structlog.get_logger(record.name).log(record.levelno, record.getMessage(), logger=record.name, **extra)
 
 
-def dropped() -> int:
-    """How many times the log could not be written since the start."""
-    return _Output.dropped
+def get_dropped_write_count() -> int:
+    """Return how many times the log could not be written since the start."""
+    return _NonBlockingLogStream.dropped
 
 
 @atexit.register
-def finish(text: str = "") -> None:
+def flush_logs_before_exit(text: str = "") -> None:
     """Write a last text, and wait a moment until all lines are written."""
-    for output in _outputs:
-        output.finish(text)
+    for output in _log_outputs:
+        output.write_final_text(text)
 
 
-def transitions(applied: Applied) -> None:
-    """Write one line per transition of an applied entry. They are written together, since transitions are most of what
-    a node logs, and redacted only if a text that callers chose has something to redact. These texts are bounded."""
-    if not applied.records or not _transitions_to:
+def log_transitions(applied: Applied) -> None:
+    """Write one line per transition of an applied entry.
+
+    Write them together, since transitions are most of a node's log. Redact them only if a text that callers supplied
+    needs it. Those texts are bounded in length.
+    """
+    if not applied.records or not _transition_log_targets:
         return
-    output, clock, redact, node = _transitions_to[-1]
-    same = {"level": "info", "time": time_text(clock.wall_us() // 1000), "node": node}
-    lines = [_line(record) | same for record, _ in applied.records]
-    chosen = [f"{name}={line[name]}" for line in lines for name in _CHOSEN]
+    output, clock, redact, node = _transition_log_targets[-1]
+    same = {"level": "info", "time": format_timestamp(clock.wall_us() // 1000), "node": node}
+    lines = [_build_transition_line(record) | same for record, _ in applied.records]
+    chosen = [f"{name}={line[name]}" for line in lines for name in _CALLER_SUPPLIED_FIELDS]
     if redact("\n".join(chosen))[1]:
         lines, _ = redact(lines)
     output.write("".join([f"{json.dumps(line)}\n" for line in lines]))
 
 
-def _line(record: WalRecord) -> dict[str, Any]:
+def _build_transition_line(record: WalRecord) -> dict[str, Any]:
     return {
         "state_pre_hash": record.state_pre_hash,
         "state_post_hash": record.state_post_hash,
@@ -208,45 +218,47 @@ def _line(record: WalRecord) -> dict[str, Any]:
     }
 
 
-def bounded(redact: Redact) -> Callable[[Any, str, MutableMapping[str, Any]], Mapping[str, Any]]:
-    """A processor that redacts secrets in a line, then cuts long texts. Cutting first could leave half a secret, which
-    would not be recognised."""
+def build_sanitizing_processor(redact: Redactor) -> Callable[[Any, str, MutableMapping[str, Any]], Mapping[str, Any]]:
+    """Return a processor that redacts the secrets in a line, and then truncates long texts.
+
+    Truncating first could leave half a secret, which would not be recognised.
+    """
 
     def process(_logger: Any, _method: str, event: MutableMapping[str, Any]) -> Mapping[str, Any]:
-        shown, _ = redact({name: _shown(name, value, 0) for name, value in event.items()})
-        return {name: _cut(name, value) for name, value in shown.items()}
+        shown, _ = redact({name: _make_loggable(name, value, 0) for name, value in event.items()})
+        return {name: _truncate_long_texts(name, value) for name, value in shown.items()}
 
     return process
 
 
-def _shown(name: str, value: Any, depth: int) -> Any:
-    if _is_secret(name):
-        return HIDDEN
+def _make_loggable(name: str, value: Any, depth: int) -> Any:
+    if _is_secret_field(name):
+        return HIDDEN_PLACEHOLDER
     match value:
         case None | bool() | int() | float() | str():
             return value
-        case Mapping() if depth < DEPTH_MAX:
+        case Mapping() if depth < NESTING_DEPTH_MAX:
             members = islice(value.items(), LIST_ITEMS_MAX)
-            return {str(key): _shown(str(key), inner, depth + 1) for key, inner in members}
-        case list() | tuple() if depth < DEPTH_MAX:
-            return [_shown("", inner, depth + 1) for inner in value[:LIST_ITEMS_MAX]]
+            return {str(key): _make_loggable(str(key), inner, depth + 1) for key, inner in members}
+        case list() | tuple() if depth < NESTING_DEPTH_MAX:
+            return [_make_loggable("", inner, depth + 1) for inner in value[:LIST_ITEMS_MAX]]
         case _:
             return str(value)
 
 
 @lru_cache(maxsize=1_024)  # the same dozen names come with each line; the cache saves a fifth of its cost
-def _is_secret(name: str) -> bool:
-    return any(word in name.lower() for word in _SECRET)
+def _is_secret_field(name: str) -> bool:
+    return any(word in name.lower() for word in _SECRET_FIELD_WORDS)
 
 
-def _cut(name: str, value: Any) -> Any:
+def _truncate_long_texts(name: str, value: Any) -> Any:
     match value:
         case str():
             longest = TEXT_CHARS_MAX * (8 if name == "exception" else 1)
             return value if len(value) <= longest else f"{value[:longest]}… ({len(value)} characters)"
         case dict():
-            return {key: _cut(key, inner) for key, inner in value.items()}
+            return {key: _truncate_long_texts(key, inner) for key, inner in value.items()}
         case list():
-            return [_cut("", inner) for inner in value]
+            return [_truncate_long_texts("", inner) for inner in value]
         case _:
             return value

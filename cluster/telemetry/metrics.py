@@ -1,11 +1,11 @@
-"""All metrics of a node (Brief §10, and what operating a Raft group needs).
+"""Defines all metrics of a node: those of Brief §10, and those needed to operate a Raft group.
 
 The seven metrics of the brief keep exactly the sample names and label sets given there. Label values come from closed
 sets (the chart's transitions, guards and regions, and the cluster's members), so that callers cannot create new time
 series. The exception is the label ``project`` of boards, of which the caller passes only a limited number.
 
-Every replica counts applied entries: a dashboard must take the maximum over the nodes, never the sum. Latency, refusals
-and repeats are counted by the node that received the request.
+Every replica counts applied entries, so a dashboard must take the maximum over the nodes, never the sum. Latency,
+refusals and retries are counted by the node that received the request.
 
 Each node has its own registry, because a simulation runs several nodes in one process.
 """
@@ -25,7 +25,7 @@ from prometheus_client import CollectorRegistry, Counter, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric, UnknownMetricFamily
 from prometheus_client.registry import Collector
 
-from cluster.shhh.policy import Verdict
+from cluster.shhh.policy import FindingAction
 from swoosh.chart import Chart
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted, Answer, Code, Refused
@@ -34,21 +34,23 @@ from swoosh.state import Budget, Usage, UsageTotal
 # Otherwise each counter would get a `_created` sample, which the brief does not list.
 prometheus_client.disable_created_metrics()  # type: ignore[no-untyped-call]
 
-CONTENT_TYPE = prometheus_client.CONTENT_TYPE_PLAIN_0_0_4
-LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
-REFUSED_KEYS_REMEMBERED = 4_096
-ROLES = ("follower", "candidate", "leader")
-SYSTEMS = ("agents", "backbeat", "bubble", "environment", "kaching", "legacy", "mcp", "slurp")
-"""The outside systems that are shown before the first call."""
-SYNC_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
-HELD_BY = ("refused", "blocked")
-"""Why a project's records may be held back: refused by the sink, or blocked here."""
-RESULTS = ("answered", "unreachable", "blocked")
+METRICS_CONTENT_TYPE = prometheus_client.CONTENT_TYPE_PLAIN_0_0_4
+LATENCY_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
+REMEMBERED_REFUSED_KEYS_MAX = 4_096
+RAFT_ROLES = ("follower", "candidate", "leader")
+OUTSIDE_SYSTEM_NAMES = ("agents", "backbeat", "bubble", "environment", "kaching", "legacy", "mcp", "slurp")
+"""These outside systems have metrics even before their first call."""
+SYNC_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
+OUTBOX_HOLD_REASONS = ("refused", "blocked")
+"""A project's records are held back if the sink has refused them, or if they are blocked on this node."""
+OUTBOUND_CALL_RESULTS = ("answered", "unreachable", "blocked")
 
 
 class Gauges(NamedTuple):
-    """The state of a node while its metrics are read. Peers by member id; `recovery_s` is None until the node was ready
-    once."""
+    """Holds the state of a node at the time when its metrics are read.
+
+    Peers are keyed by member id. `recovery_s` is None until the node has been ready once.
+    """
 
     role: str
     term: int
@@ -94,7 +96,10 @@ class Gauges(NamedTuple):
 
 
 class BoardGauges(NamedTuple):
-    """The board of one project while the metrics are read. ``counts`` has the number of tasks in each state."""
+    """Holds the figures of one project's board at the time when the metrics are read.
+
+    ``counts`` has the number of tasks in each state.
+    """
 
     counts: Mapping[str, int]
     total: UsageTotal
@@ -109,55 +114,60 @@ class BoardGauges(NamedTuple):
 
 
 @dataclass(slots=True)
-class Traffic:
-    """Totals since the start that are cheap to read: transitions applied, proposals that this node received and that
-    were accepted, and the seconds these took."""
+class TrafficTotals:
+    """Holds totals since the start that are cheap to read: the applied transitions, the accepted proposals that
+    this node received, and the seconds that these took.
+    """
 
     applied: int = 0
     accepted: int = 0
     seconds: float = 0.0
 
 
-_SOME = UsageTotal(Usage(1, 1, 1, 1))
-EXAMPLE_BOARDS = {"atlas": BoardGauges({"OPEN": 1}, _SOME, _SOME, Budget(1, 1), Budget(1, 1))}
-"""A board that has every metric, from which the reference is written."""
+_EXAMPLE_USAGE = UsageTotal(Usage(1, 1, 1, 1))
+EXAMPLE_BOARDS = {"atlas": BoardGauges({"OPEN": 1}, _EXAMPLE_USAGE, _EXAMPLE_USAGE, Budget(1, 1), Budget(1, 1))}
+"""Holds an example board that has every metric. The reference page is generated from it."""
 
 
 class Metrics:
-    """One node's metrics.
+    """Collects the metrics of one node.
 
     Args:
-        chart: names, with the released ones, every transition, guard and region that may be a label.
+        chart: Together with the released charts, it names every transition, guard and region that may be a label.
     """
 
     def __init__(self, chart: Chart) -> None:
         self._registry = CollectorRegistry(auto_describe=False)
-        self._regions = {row.name: row.region for each in reversed(chart.every()) for row in each.transitions()}
-        self._guards = frozenset(name for each in chart.every() for name in each.names()["guard"])
+        self._regions = {
+            row.name: row.region for each in reversed(chart.list_all_charts()) for row in each.transitions()
+        }
+        self._guards = frozenset(
+            name for each in chart.list_all_charts() for name in each.collect_rule_names()["guard"]
+        )
         self._retries = dict.fromkeys(self._regions, 0)
         self._refused: OrderedDict[tuple[str, str], None] = OrderedDict()
         self._quarantined: set[str] = set()
         self._term = 0
-        self.traffic = Traffic()
+        self.traffic = TrafficTotals()
         self._gauges: Callable[[], Gauges] | None = None
         # The library appends `_total` to a counter's name.
-        self._transitions = self._counter("swoosh_transition", "Transitions applied", "transition")
-        self._guard_fails = self._counter("swoosh_guard_fail", "Proposals that a guard refused", "guard")
-        self._quarantines = self._counter("swoosh_quarantine", "Projects that entered quarantine")
-        self._elections = self._counter("swoosh_raft_elections", "Terms in which this node applied an entry")
-        self._applied = self._counter("swoosh_applied_entries", "Log entries applied")
+        self._transitions = self._create_counter("swoosh_transition", "Transitions applied", "transition")
+        self._guard_fails = self._create_counter("swoosh_guard_fail", "Proposals that a guard refused", "guard")
+        self._quarantines = self._create_counter("swoosh_quarantine", "Projects that entered quarantine")
+        self._elections = self._create_counter("swoosh_raft_elections", "Terms in which this node applied an entry")
+        self._applied = self._create_counter("swoosh_applied_entries", "Log entries applied")
         self._latency = Histogram(
             "swoosh_state_advance_latency_seconds",
             "Time from receiving a proposal to applying it",
             ["region"],
-            buckets=LATENCY_BUCKETS,
+            buckets=LATENCY_BUCKETS_SECONDS,
             registry=self._registry,
         )
-        self._refusals = self._counter("swoosh_refusals", "Requests and proposals that were refused", "code")
+        self._refusals = self._create_counter("swoosh_refusals", "Requests and proposals that were refused", "code")
         self._syncs = Histogram(
             "swoosh_sync_seconds",
             "Time of each sync of the log to disk",
-            buckets=SYNC_BUCKETS,
+            buckets=SYNC_BUCKETS_SECONDS,
             registry=self._registry,
         )
         for code in Code:
@@ -168,14 +178,14 @@ class Metrics:
             self._latency.labels(region)
         for guard in sorted(self._guards):
             self._guard_fails.labels(guard)
-        self.add(self._pull)
+        self.register_collector(self._collect_computed_metrics)
 
-    def add(self, pull: Callable[[], Iterable[Metric]]) -> None:
-        """Show these metrics too, as they are whenever the metrics are read."""
-        self._registry.register(_Pulled(pull))
+    def register_collector(self, pull: Callable[[], Iterable[Metric]]) -> None:
+        """Register a function that provides further metrics whenever the metrics are read."""
+        self._registry.register(_CallbackCollector(pull))
 
-    def observe(self, gauges: Callable[[], Gauges]) -> None:
-        """Read `gauges` whenever the metrics are read."""
+    def set_gauge_source(self, gauges: Callable[[], Gauges]) -> None:
+        """Call `gauges` whenever the metrics are read."""
         self._gauges = gauges
 
     def on_applied(self, applied: Applied) -> None:
@@ -189,9 +199,9 @@ class Metrics:
             self._transitions.labels(record.transition_name).inc()
         for outcome in applied.outcomes:
             if isinstance(outcome, Accepted) and not outcome.duplicate:
-                self._follow_quarantine(outcome)
+                self._track_quarantine(outcome)
 
-    def _follow_quarantine(self, outcome: Accepted) -> None:
+    def _track_quarantine(self, outcome: Accepted) -> None:
         if not outcome.quarantined:
             self._quarantined.discard(outcome.project)
         elif outcome.project not in self._quarantined:
@@ -199,7 +209,7 @@ class Metrics:
             self._quarantines.inc()
 
     def on_refusal(self, code: str) -> None:
-        """Count a refusal, whatever was asked for."""
+        """Count a refusal of any kind of request."""
         self._refusals.labels(code).inc()
 
     def on_synced(self, seconds: float) -> None:
@@ -207,7 +217,7 @@ class Metrics:
         self._syncs.observe(seconds)
 
     def on_answer(self, answer: Answer, seconds: float) -> None:
-        """Count the answer to a proposal, and the seconds since the proposal was received."""
+        """Count the outcome of a proposal, and the seconds since the proposal was received."""
         match answer:
             case Accepted(project=project, idem_key=key, transition=transition):
                 if not answer.duplicate and transition in self._regions:
@@ -223,29 +233,35 @@ class Metrics:
                 if key and (project, key) in self._refused:
                     self._count_retry(transition)
                 if key:
-                    self._remember(project, key)
+                    self._remember_refused_key(project, key)
             case _:
                 pass
 
-    def exposition(self, boards: Mapping[str, BoardGauges] | None = None) -> bytes:
-        """The metrics in Prometheus text format, with those of these boards, by project."""
-        of_boards = prometheus_client.generate_latest(_Pulled(partial(_boards, boards))) if boards else b""
+    def render_prometheus_text(self, boards: Mapping[str, BoardGauges] | None = None) -> bytes:
+        """Render the metrics in Prometheus text format, including those of the given boards, which are keyed by
+        project.
+        """
+        of_boards = (
+            prometheus_client.generate_latest(_CallbackCollector(partial(_build_board_metrics, boards)))
+            if boards
+            else b""
+        )
         return prometheus_client.generate_latest(self._registry) + of_boards
 
     def _count_retry(self, transition: str) -> None:
         if transition in self._retries:
             self._retries[transition] += 1
 
-    def _remember(self, project: str, key: str) -> None:
+    def _remember_refused_key(self, project: str, key: str) -> None:
         self._refused[(project, key)] = None
         self._refused.move_to_end((project, key))
-        if len(self._refused) > REFUSED_KEYS_REMEMBERED:
+        if len(self._refused) > REMEMBERED_REFUSED_KEYS_MAX:
             self._refused.popitem(last=False)
 
-    def _counter(self, name: str, meaning: str, *labels: str) -> Counter:
+    def _create_counter(self, name: str, meaning: str, *labels: str) -> Counter:
         return Counter(name, meaning, labels, registry=self._registry)
 
-    def _pull(self) -> Iterator[Metric]:
+    def _collect_computed_metrics(self) -> Iterator[Metric]:
         meaning = "Proposals that repeated the idempotency key of an accepted or refused one"
         retries = CounterMetricFamily("swoosh_retries", meaning, labels=["transition"])
         # Prometheus expects another name of a counter, but the brief gives this one.
@@ -257,18 +273,18 @@ class Metrics:
         yield retries
         yield released
         if self._gauges is not None:
-            yield from _gauges(self._gauges())
+            yield from _build_node_metrics(self._gauges())
 
 
-def _gauges(now: Gauges) -> Iterator[Metric]:
+def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     def gauge(name: str, meaning: str, value: float) -> Metric:
         return GaugeMetricFamily(name, meaning, value=value)
 
     yield gauge("swoosh_wal_lag_records", "Committed entries not yet applied", now.commit_index - now.applied_index)
     if now.recovery_s is not None:
         yield gauge("swoosh_recovery_time_seconds", "Time from the last start until the node was ready", now.recovery_s)
-    roles = {name: name == now.role for name in ROLES}
-    yield _family("swoosh_raft_role", "1 for the role this node is in", ("role",), roles)
+    roles = {name: name == now.role for name in RAFT_ROLES}
+    yield _build_metric_family("swoosh_raft_role", "1 for the role this node is in", ("role",), roles)
     yield gauge("swoosh_raft_term", "Current Raft term", now.term)
     yield gauge("swoosh_raft_commit_index", "Index of the newest log entry known to be committed", now.commit_index)
     yield gauge("swoosh_raft_applied_index", "Index of the newest applied log entry", now.applied_index)
@@ -286,7 +302,7 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)
     yield gauge("swoosh_disk_free_bytes", "Free space on the store's file system", now.disk_free_bytes)
     used = "Disk space of records, keys, state, log, snapshots, history and other files of the store"
-    yield _family("swoosh_disk_used_bytes", used, ("part",), now.disk_used_bytes)
+    yield _build_metric_family("swoosh_disk_used_bytes", used, ("part",), now.disk_used_bytes)
     if now.store_live_bytes is not None:
         live = "Estimated size of the store without deleted and overwritten rows"
         yield gauge("swoosh_store_live_bytes", live, now.store_live_bytes)
@@ -294,19 +310,23 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_disk_left_seconds", full, math.nan if now.disk_seconds_left is None else now.disk_seconds_left)
     yield gauge("swoosh_http_watchers", "Open event streams", now.watchers)
     reachable, lag = now.peers_reachable, {peer: now.peers_lag.get(peer, 0) for peer in now.peers_reachable}
-    yield _family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)
-    yield _family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
+    yield _build_metric_family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)
+    yield _build_metric_family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
     forwardable = "1 while this node could forward proposals to the connected peer"
-    yield _family("swoosh_peer_forwardable", forwardable, ("peer",), now.peers_forwardable)
+    yield _build_metric_family("swoosh_peer_forwardable", forwardable, ("peer",), now.peers_forwardable)
     differ = "Connected peers on which this setting has another value than on this node"
-    yield _family("swoosh_settings_differ", differ, ("setting",), now.settings_differ)
-    findings = {verdict: now.findings.get(verdict, 0) for verdict in Verdict}
-    yield _count("swoosh_policy_findings", "Policy findings in requests to this node", ("verdict",), findings)
+    yield _build_metric_family("swoosh_settings_differ", differ, ("setting",), now.settings_differ)
+    findings = {verdict: now.findings.get(verdict, 0) for verdict in FindingAction}
+    yield _build_counter_family(
+        "swoosh_policy_findings", "Policy findings in requests to this node", ("verdict",), findings
+    )
     yield gauge("swoosh_policy_agrees", "1 while this node has the same policy as the leader", now.policy_agrees)
     yield gauge("swoosh_outbound_open", "1 while the license allows calls to outside systems", now.outbound_open)
     left = now.outbound_seconds_left
     yield gauge("swoosh_outbound_left_seconds", "Time until outbound calls stop, unless the license is renewed", left)
-    yield _count("swoosh_log_writes_dropped", "Failed writes of log messages", (), {(): now.log_writes_dropped})
+    yield _build_counter_family(
+        "swoosh_log_writes_dropped", "Failed writes of log messages", (), {(): now.log_writes_dropped}
+    )
     yield gauge("swoosh_backup_age_seconds", "Time since this node's last backup, or its start", now.backup_age_s)
     checking = "How long the current check of a snapshot has been running, or 0"
     yield gauge("swoosh_snapshot_check_running_seconds", checking, now.snapshot_check_running_s)
@@ -319,34 +339,43 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
         expires = "Time until the certificate expires that this node shows to callers"
         yield gauge("swoosh_caller_certificate_left_seconds", expires, now.caller_certificate_seconds_left)
     yield gauge("swoosh_outbound_breakers_open", "Outside addresses paused after repeated failures", now.breakers_open)
-    systems = sorted({*SYSTEMS, *(system for system, _ in now.outbound_calls)})
-    calls = {each: now.outbound_calls.get(each, 0) for each in product(systems, RESULTS)}
-    yield _count("swoosh_outbound_calls", "Calls to outside systems", ("system", "result"), calls)
-    yield _family(
+    systems = sorted({*OUTSIDE_SYSTEM_NAMES, *(system for system, _ in now.outbound_calls)})
+    calls = {each: now.outbound_calls.get(each, 0) for each in product(systems, OUTBOUND_CALL_RESULTS)}
+    yield _build_counter_family("swoosh_outbound_calls", "Calls to outside systems", ("system", "result"), calls)
+    yield _build_metric_family(
         "swoosh_provider_ok", "1 while this integration works, on the leader", ("provider",), now.providers_well
     )
     seen = {(name, what): count for name, counts in now.providers_counts.items() for what, count in counts.items()}
-    yield _count("swoosh_provider_seen", "Events that each integration has seen, by kind", ("provider", "what"), seen)
-    yield from _outboxes(now.outboxes)
+    yield _build_counter_family(
+        "swoosh_provider_seen", "Events that each integration has seen, by kind", ("provider", "what"), seen
+    )
+    yield from _build_outbox_metrics(now.outboxes)
 
 
-def _outboxes(found: Mapping[str, Mapping[str, float]]) -> Iterator[Metric]:
-    """Metrics of the outboxes. Only the leader has them, and the counters restart with each process."""
+def _build_outbox_metrics(found: Mapping[str, Mapping[str, float]]) -> Iterator[Metric]:
+    """Yield the metrics of the outboxes. Only the leader has them, and the counters restart with each process."""
 
     def of(member: str) -> dict[str, float]:
         return {sink: numbers[member] for sink, numbers in found.items()}
 
     oldest = "Age of the oldest undelivered record that is not blocked"
-    held = {(sink, why): numbers[why] for sink, numbers in found.items() for why in HELD_BY}
-    yield _family("swoosh_outbox_backlog", "Records not yet delivered to the sink", ("sink",), of("backlog"))
-    yield _family("swoosh_outbox_oldest_seconds", oldest, ("sink",), of("oldest_s"))
-    yield _family("swoosh_outbox_held", "Projects whose records are refused or blocked", ("sink", "why"), held)
-    yield _count("swoosh_outbox_delivered", "Records that the sink accepted", ("sink",), of("delivered"))
-    yield _count("swoosh_outbox_failed", "Failed attempts to deliver a record", ("sink",), of("failed"))
+    held = {(sink, why): numbers[why] for sink, numbers in found.items() for why in OUTBOX_HOLD_REASONS}
+    yield _build_metric_family(
+        "swoosh_outbox_backlog", "Records not yet delivered to the sink", ("sink",), of("backlog")
+    )
+    yield _build_metric_family("swoosh_outbox_oldest_seconds", oldest, ("sink",), of("oldest_s"))
+    yield _build_metric_family(
+        "swoosh_outbox_held", "Projects whose records are refused or blocked", ("sink", "why"), held
+    )
+    yield _build_counter_family("swoosh_outbox_delivered", "Records that the sink accepted", ("sink",), of("delivered"))
+    yield _build_counter_family("swoosh_outbox_failed", "Failed attempts to deliver a record", ("sink",), of("failed"))
 
 
-def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
-    """Metrics of agents, tasks and merge queues. An unknown figure, or a limit that is not set, has no series."""
+def _build_board_metrics(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
+    """Yield the metrics of agents, tasks and merge queues.
+
+    An unknown figure, or a limit that is not set, has no series.
+    """
 
     def of(name: str, meaning: str, read: Callable[[BoardGauges], Any], label: str = "", **kind: Any) -> Metric:
         """``read`` gives a number, or with a ``label`` one for each of its values."""
@@ -355,7 +384,7 @@ def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
             found = read(board)
             series |= {(project, key): each for key, each in found.items()} if label else {(project,): found}
         known = {labels: number for labels, number in series.items() if number is not None}
-        return _family(name, meaning, ("project", label) if label else ("project",), known, **kind)
+        return _build_metric_family(name, meaning, ("project", label) if label else ("project",), known, **kind)
 
     def today(board: BoardGauges, figure: int | None) -> int | None:
         return 0 if board.today == UsageTotal() else figure
@@ -418,21 +447,21 @@ def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
     )
 
 
-def _family(
+def _build_metric_family(
     name: str, meaning: str, labels: Sequence[str], series: Mapping[Any, float], kind: Any = GaugeMetricFamily
 ) -> Metric:
-    """A metric with a series for each value of its label, or each tuple of values."""
+    """Build a metric with one series for each value of its label, or for each tuple of values."""
     family: Metric = kind(name, meaning, labels=labels)
     for values, number in series.items():
         family.add_metric(values if isinstance(values, tuple) else (values,), number)  # type: ignore[attr-defined]
     return family
 
 
-_count = partial(_family, kind=CounterMetricFamily)
+_build_counter_family = partial(_build_metric_family, kind=CounterMetricFamily)
 
 
-class _Pulled(Collector):
-    """Metrics that are computed when they are read."""
+class _CallbackCollector(Collector):
+    """Computes its metrics with a callback each time they are read."""
 
     def __init__(self, pull: Callable[[], Iterable[Metric]]) -> None:
         self._pull = pull

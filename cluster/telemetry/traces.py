@@ -1,13 +1,15 @@
-"""Traces: one OpenTelemetry span per accepted transition, with its guards and evidence (Brief §10).
+"""Reports one OpenTelemetry span per accepted transition, with its guards and evidence (Brief §10).
 
 The node that received a proposal reports it once it has applied the transition, as part of the trace that the caller
-named. So nothing about traces travels between nodes or enters the log. What a node proposes itself, it also reports.
+named. So nothing about traces travels between nodes or enters the log. A node also reports the transitions that it
+proposes itself.
 
-The ids of a span come from the record's hash. If a caller repeated a proposal at another node while it was on its way,
+The ids of a span come from the record's hash. If a caller retried a proposal at another node while it was in flight,
 both nodes report the same span.
 
 Spans go to the operator's own collector, like logs and metrics, so the license does not matter for them. A thread of
-the library sends them. If the collector is slow or away, spans are dropped; no transition ever waits for one.
+the library sends them. If the collector is slow or unreachable, spans are dropped, and no transition ever waits for
+one.
 """
 
 from __future__ import annotations
@@ -26,30 +28,30 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 
 from cluster.runtime.clock import Clock
 from swoosh import proposal
-from swoosh.entry import BatchItem, Item, ProposalItem
-from swoosh.hashing import PREFIX
+from swoosh.entry import Item, ProposalItem, SignedBatchItem
+from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Applied
 from swoosh.outcome import Answer, Refused
-from swoosh.wal import WalRecord, record_hash
+from swoosh.wal import WalRecord, compute_record_hash
 
-UNDER_WAY_MAX = 16_384
-QUEUE_MAX = 2_048
-SEND_SECONDS = 2.0
-"""How long one attempt to reach the collector may take. A stopping node waits for two at most."""
+PENDING_PROPOSALS_MAX = 16_384
+QUEUED_SPANS_MAX = 2_048
+EXPORT_TIMEOUT_SECONDS = 2.0
+"""One attempt to reach the collector may take this long. A stopping node waits for at most two attempts."""
 
 
-class Traces:
-    """The spans of one node.
+class TransitionTracer:
+    """Creates and exports the spans of one node.
 
     Args:
-        node: its name.
-        signer: its principal, which signs what the node itself proposes.
-        exporter: sends finished spans.
+        node: Gives the node's name.
+        signer: Gives the node's principal, which signs the node's own proposals.
+        exporter: Sends finished spans.
     """
 
     def __init__(self, node: str, signer: str, clock: Clock, exporter: SpanExporter) -> None:
         self._signer, self._clock = signer, clock
-        self._ids = _Ids()
+        self._ids = _RecordHashIdGenerator()
         self._under_way: OrderedDict[tuple[str, str], tuple[Context, int]] = OrderedDict()
         self._provider = TracerProvider(
             resource=Resource.create({"service.name": "swoosh", "service.instance.id": node}),
@@ -57,23 +59,23 @@ class Traces:
             shutdown_on_exit=False,
         )
         self._provider.add_span_processor(
-            BatchSpanProcessor(exporter, max_queue_size=QUEUE_MAX, max_export_batch_size=QUEUE_MAX)
+            BatchSpanProcessor(exporter, max_queue_size=QUEUED_SPANS_MAX, max_export_batch_size=QUEUED_SPANS_MAX)
         )
         self._tracer = self._provider.get_tracer("swoosh")
 
     def on_received(self, items: Iterable[Item], headers: Mapping[str, str]) -> None:
         """Remember the trace that a request names in its headers, for each of its proposals."""
-        since = (_caller.extract(headers, Context()), self._clock.wall_us())
+        since = (_trace_context_propagator.extract(headers, Context()), self._clock.wall_us())
         for item in items:
-            for each in item.proposals if isinstance(item, BatchItem) else (item,):
+            for each in item.proposals if isinstance(item, SignedBatchItem) else (item,):
                 if isinstance(each, ProposalItem):
-                    sent = proposal.read(each.sent, each.trusted)
+                    sent = proposal.parse_proposal(each.sent, each.trusted)
                     self._under_way[sent.project, sent.idem_key] = since
-        while len(self._under_way) > UNDER_WAY_MAX:
+        while len(self._under_way) > PENDING_PROPOSALS_MAX:
             self._under_way.popitem(last=False)
 
     def on_answer(self, answer: Answer) -> None:
-        """Forget a proposal that was refused: its key may be accepted later, through another node."""
+        """Forget a proposal that was refused, because its key may be accepted later through another node."""
         if isinstance(answer, Refused):
             self._under_way.pop((answer.project, answer.idem_key), None)
 
@@ -82,19 +84,19 @@ class Traces:
         for record, data in applied.records:
             found = self._under_way.pop((record.project, record.idem_key), None)
             if found is not None:
-                self._report(record, data, SpanKind.SERVER, *found)
+                self._export_span(record, data, SpanKind.SERVER, *found)
             elif record.signer == self._signer:
-                self._report(record, data, SpanKind.INTERNAL, Context(), record.timestamp)
+                self._export_span(record, data, SpanKind.INTERNAL, Context(), record.timestamp)
 
     def close(self) -> None:
-        """Send what still waits."""
+        """Export the spans that are still queued, and shut down."""
         self._provider.shutdown()
 
-    def _report(self, record: WalRecord, data: bytes, kind: SpanKind, caller: Context, since_us: int) -> None:
-        self._ids.record_hash = record_hash(data).removeprefix(PREFIX)
+    def _export_span(self, record: WalRecord, data: bytes, kind: SpanKind, caller: Context, since_us: int) -> None:
+        self._ids.record_hash = compute_record_hash(data).removeprefix(HASH_PREFIX)
         now = 1_000 * self._clock.wall_us()
         span = self._tracer.start_span(
-            record.transition_name, caller, kind, _attributes(record), start_time=min(1_000 * since_us, now)
+            record.transition_name, caller, kind, _build_span_attributes(record), start_time=min(1_000 * since_us, now)
         )
         for guard in record.guard_outcomes:
             span.add_event(
@@ -103,16 +105,19 @@ class Traces:
         span.end(now)
 
 
-def to_collector(url: str) -> SpanExporter:
-    """Sends spans by OTLP/HTTP. Variables such as OTEL_EXPORTER_OTLP_HEADERS add what the URL does not say."""
-    return OTLPSpanExporter(url, timeout=SEND_SECONDS)
+def create_otlp_exporter(url: str) -> SpanExporter:
+    """Create an exporter that sends spans by OTLP/HTTP.
+
+    Variables such as OTEL_EXPORTER_OTLP_HEADERS add further settings.
+    """
+    return OTLPSpanExporter(url, timeout=EXPORT_TIMEOUT_SECONDS)
 
 
-_caller = TraceContextTextMapPropagator()
+_trace_context_propagator = TraceContextTextMapPropagator()
 
 
-class _Ids(IdGenerator):
-    """Ids from the hash of the record that is being reported."""
+class _RecordHashIdGenerator(IdGenerator):
+    """Derives span and trace ids from the hash of the record that is being reported."""
 
     record_hash = ""
 
@@ -123,7 +128,7 @@ class _Ids(IdGenerator):
         return int(self.record_hash[:32], 16)
 
 
-def _attributes(record: WalRecord) -> dict[str, str | int | tuple[str, ...]]:
+def _build_span_attributes(record: WalRecord) -> dict[str, str | int | tuple[str, ...]]:
     return {
         "swoosh.project": record.project,
         "swoosh.region": record.region,

@@ -1,4 +1,4 @@
-"""Workers: small SDK programs that move a project from one step to the next. They are not part of a node.
+"""Contains the workers, which are small SDK programs that move a project from one step to the next.
 
 They run outside the nodes, since git, large downloads and minutes of waiting do not belong next to consensus. A worker
 stores no progress: the next step follows from committed state, so it can be killed and restarted at any time. A source

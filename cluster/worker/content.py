@@ -1,11 +1,11 @@
-"""The format and hash of an ingested tree. The same files always have the same hash, wherever they are stored.
+"""Defines the format and hash of an ingested tree. The same files always have the same hash, wherever they are stored.
 
 The hash covers the kind of every entry, the SHA-256 of its bytes, and its path, in the byte order of the paths. It does
 not include commits, dates or git's own hashes. So a repository converted from SHA-1 to SHA-256, a tarball and a
 checkout of the same files have the same content hash (docs/reference/content-hash.md has a script that recomputes it).
 
 This module has no side effects and must never open a file. Paths are bytes, because a tree may have names that are not
-valid text. `validation` decides whether a name is acceptable; content needs a hash before it can be judged.
+valid text. `validation` decides whether a name is acceptable, since content needs a hash before it can be judged.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from swoosh.hashing import PREFIX, digest_hex, is_hex
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest, is_hex
 
 FILE, EXECUTABLE, SYMLINK, SUBMODULE = "file", "executable", "symlink", "submodule"
-KINDS = (FILE, EXECUTABLE, SYMLINK, SUBMODULE)
-_DIGITS = 64
+ENTRY_KINDS = (FILE, EXECUTABLE, SYMLINK, SUBMODULE)
+_HASH_HEX_DIGITS = 64
 
 
-class Entry(NamedTuple):
-    """One entry of a tree.
+class ContentTreeEntry(NamedTuple):
+    """Describes one entry of a tree.
 
     Attributes:
-        hash: 64 hex digits, the plain SHA-256 of its bytes: a file's content, a link's target, or a submodule's commit
-            as text.
-        size: the number of these bytes. The content hash does not include it, since it covers the bytes themselves.
+        hash: Holds the plain SHA-256 of its bytes, as 64 hex digits. The bytes are a file's content, a link's target,
+            or a submodule's commit as text.
+        size: Counts these bytes. The content hash does not include it, since it covers the bytes themselves.
     """
 
     path: bytes
@@ -35,33 +35,33 @@ class Entry(NamedTuple):
     size: int = 0
 
 
-class Malformed(Exception):
-    """The bytes are not the text of a tree."""
+class MalformedTree(Exception):
+    """Signals that the bytes are not an encoded tree."""
 
 
-def text_of(entries: Iterable[Entry]) -> bytes:
-    """The text of a tree, which is hashed: ``<kind> <hash> <path>`` and a NUL for each entry, sorted by path."""
+def encode_tree(entries: Iterable[ContentTreeEntry]) -> bytes:
+    """Encode a tree as the text that is hashed: ``<kind> <hash> <path>`` and a NUL for each entry, sorted by path."""
     return b"".join(
         b"%b %b %b\0" % (entry.kind.encode(), entry.hash.encode(), entry.path)
         for entry in sorted(entries, key=lambda entry: entry.path)
     )
 
 
-def content_hash(text: bytes) -> str:
-    """The content hash ``sha256-…`` of a tree's text."""
-    return PREFIX + digest_hex("content", text)
+def compute_content_hash(text: bytes) -> str:
+    """Compute the content hash ``sha256-…`` of a tree's text."""
+    return HASH_PREFIX + compute_hex_digest("content", text)
 
 
-def entries_of(text: bytes) -> Iterator[Entry]:
-    """The entries in a tree's text, without sizes.
+def parse_tree_entries(text: bytes) -> Iterator[ContentTreeEntry]:
+    """Parse the entries in a tree's text. They have no sizes.
 
     Raises:
-        Malformed: the text is not valid.
+        MalformedTree: The text is not valid.
     """
     for line in text.split(b"\0")[:-1]:
         kind, _, rest = line.partition(b" ")
         digits, _, path = rest.partition(b" ")
-        found = Entry(path, kind.decode("ascii", "replace"), digits.decode("ascii", "replace"))
-        if found.kind not in KINDS or not is_hex(found.hash, _DIGITS) or not path:
-            raise Malformed(f"not an entry of a tree: {line[:80]!r}")
+        found = ContentTreeEntry(path, kind.decode("ascii", "replace"), digits.decode("ascii", "replace"))
+        if found.kind not in ENTRY_KINDS or not is_hex(found.hash, _HASH_HEX_DIGITS) or not path:
+            raise MalformedTree(f"not an entry of a tree: {line[:80]!r}")
         yield found

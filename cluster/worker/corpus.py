@@ -1,8 +1,8 @@
-"""The content that a worker stores: documents, trees and indexes in one directory, each named by its hash.
+"""Stores a worker's documents, trees and indexes in one directory, each named by its hash.
 
-    DIR/documents/ab/abcd…     the bytes of a document, by their plain SHA-256
-    DIR/trees/1234…            the text of a tree (content.py), by its content hash
-    DIR/index/1234….json       the documents of that tree, with hashes and sizes
+* ``DIR/documents/ab/abcd…`` holds the bytes of a document, by their plain SHA-256.
+* ``DIR/trees/1234…`` holds the text of a tree (content.py), by its content hash.
+* ``DIR/index/1234….json`` lists the documents of that tree, with hashes and sizes.
 
 A file appears only when it is complete. So a version stays readable while the next is built, and two workers can store
 the same content at once. Damage from a crash or a disk is noticed when a file is read. The directory is only a cache:
@@ -16,131 +16,141 @@ import shutil
 from pathlib import Path
 from unicodedata import normalize
 
-from cluster.worker.content import EXECUTABLE, SUBMODULE, SYMLINK, Entry, Malformed, content_hash, entries_of, text_of
+from cluster.worker.content import (
+    EXECUTABLE,
+    SUBMODULE,
+    SYMLINK,
+    ContentTreeEntry,
+    MalformedTree,
+    compute_content_hash,
+    encode_tree,
+    parse_tree_entries,
+)
 from swoosh import canonical
-from swoosh.hashing import PREFIX, digest_file
+from swoosh.hashing import HASH_PREFIX, digest_file
 
 
-class Missing(Exception):
-    """The content is missing or damaged."""
+class ContentMissing(Exception):
+    """Signals that stored content is missing or damaged."""
 
 
 class Corpus:
-    """Content in ``directory``, which is created when something is stored."""
+    """Stores content by hash in ``directory``, which is created when the first item is stored."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def keep(self, data: bytes) -> str:
+    def store_document(self, data: bytes) -> str:
         """Store a document and return its hash, 64 hex digits."""
-        digits = digest_file([data]).removeprefix(PREFIX)
-        _put(self._document(digits), data)
+        digits = digest_file([data]).removeprefix(HASH_PREFIX)
+        _write_atomically(self._get_document_path(digits), data)
         return digits
 
-    def document(self, digits: str) -> bytes:
-        """The bytes of a document.
+    def read_document(self, digits: str) -> bytes:
+        """Read the bytes of a document.
 
         Raises:
-            Missing: it is missing or damaged.
+            ContentMissing: The document is missing or damaged.
         """
-        data = _get(self._document(digits))
-        if digest_file([data]) != PREFIX + digits:
-            raise Missing(f"document {digits} is damaged")
+        data = _read_stored_file(self._get_document_path(digits))
+        if digest_file([data]) != HASH_PREFIX + digits:
+            raise ContentMissing(f"document {digits} is damaged")
         return data
 
-    def keep_tree(self, entries: list[Entry]) -> str:
+    def store_tree(self, entries: list[ContentTreeEntry]) -> str:
         """Store a tree whose documents are already stored, and return its content hash."""
-        text = text_of(entries)
-        found = content_hash(text)
-        _put(self._tree(found), text)
+        text = encode_tree(entries)
+        found = compute_content_hash(text)
+        _write_atomically(self._get_tree_path(found), text)
         return found
 
-    def tree(self, wanted: str) -> list[Entry]:
-        """The entries of the tree with this content hash, after checking every document.
+    def read_tree(self, wanted: str) -> list[ContentTreeEntry]:
+        """Read the entries of the tree with this content hash, and verify every document.
 
         Raises:
-            Missing: the tree or a document is missing or damaged.
+            ContentMissing: The tree or a document is missing or damaged.
         """
-        return [entry._replace(size=len(self.document(entry.hash))) for entry in self._entries(wanted)]
+        return [entry._replace(size=len(self.read_document(entry.hash))) for entry in self._read_tree_entries(wanted)]
 
-    def keep_index(self, wanted: str) -> Path:
+    def store_index(self, wanted: str) -> Path:
         """Write the index of a tree and return its path. The same tree gives the same bytes.
 
         Raises:
-            Missing: the tree or a document is missing or damaged.
+            ContentMissing: The tree or a document is missing or damaged.
         """
         documents = [
             {
                 "path": entry.path.decode("utf-8", "backslashreplace"),
                 "kind": entry.kind,
-                "hash": PREFIX + entry.hash,
+                "hash": HASH_PREFIX + entry.hash,
                 "size": entry.size,
             }
-            for entry in self.tree(wanted)
+            for entry in self.read_tree(wanted)
             if entry.kind != SUBMODULE
         ]
-        path = self._index(wanted)
-        _put(path, canonical.encode({"content_hash": wanted, "documents": documents}))
+        path = self._get_index_path(wanted)
+        _write_atomically(path, canonical.encode({"content_hash": wanted, "documents": documents}))
         return path
 
-    def lay(self, wanted: str, folder: Path) -> None:
-        """Make ``folder`` hold the files of a tree, and no others. Submodules stay empty.
+    def check_out_tree(self, wanted: str, folder: Path) -> None:
+        """Write the files of a tree into ``folder``, and remove all others. Submodules stay empty.
 
         Raises:
-            Missing: the tree or a document is missing or damaged.
+            ContentMissing: The tree or a document is missing or damaged.
         """
         mark = folder.with_suffix(".version")
         if folder.is_dir() and mark.is_file() and mark.read_text() == wanted:
             return
         mark.unlink(missing_ok=True)
         shutil.rmtree(folder, ignore_errors=True)
-        for entry in self.tree(wanted):
+        for entry in self.read_tree(wanted):
             path = folder / os.fsdecode(entry.path)
             (path if entry.kind == SUBMODULE else path.parent).mkdir(parents=True, exist_ok=True)
             if entry.kind == SYMLINK:
-                path.symlink_to(os.fsdecode(self.document(entry.hash)))
+                path.symlink_to(os.fsdecode(self.read_document(entry.hash)))
             elif entry.kind != SUBMODULE:
-                path.write_bytes(self.document(entry.hash))
+                path.write_bytes(self.read_document(entry.hash))
                 path.chmod(0o755 if entry.kind == EXECUTABLE else 0o644)
         mark.write_text(wanted)
 
     def has_index(self, wanted: str) -> bool:
-        """Whether the index of a tree is stored here."""
-        return self._index(wanted).exists()
+        """Return whether the index of a tree is stored here."""
+        return self._get_index_path(wanted).exists()
 
-    def find(self, wanted: str, name: str) -> bytes:
-        """The document called ``name`` in the tree with this content hash. Its Unicode form does not matter: macOS
-        often writes another one than git.
+    def read_document_by_name(self, wanted: str, name: str) -> bytes:
+        """Read the document called ``name`` in the tree with this content hash.
+
+        The name's Unicode form does not matter, because macOS often writes another one than git.
 
         Raises:
-            Missing: the tree has no such document, or either is missing or damaged.
+            ContentMissing: The tree has no such document, or either is missing or damaged.
         """
-        for entry in self._entries(wanted):
+        for entry in self._read_tree_entries(wanted):
             same = normalize("NFC", entry.path.decode(errors="replace")) == normalize("NFC", name)
             if same and entry.kind != SUBMODULE:
-                return self.document(entry.hash)
-        raise Missing(f"{wanted} has no document {name}")
+                return self.read_document(entry.hash)
+        raise ContentMissing(f"{wanted} has no document {name}")
 
-    def _entries(self, wanted: str) -> list[Entry]:
-        text = _get(self._tree(wanted))
-        if content_hash(text) != wanted:
-            raise Missing(f"tree {wanted} is damaged")
+    def _read_tree_entries(self, wanted: str) -> list[ContentTreeEntry]:
+        text = _read_stored_file(self._get_tree_path(wanted))
+        if compute_content_hash(text) != wanted:
+            raise ContentMissing(f"tree {wanted} is damaged")
         try:
-            return list(entries_of(text))
-        except Malformed as error:
-            raise Missing(str(error)) from None
+            return list(parse_tree_entries(text))
+        except MalformedTree as error:
+            raise ContentMissing(str(error)) from None
 
-    def _document(self, digits: str) -> Path:
+    def _get_document_path(self, digits: str) -> Path:
         return self.directory / "documents" / digits[:2] / digits
 
-    def _index(self, wanted: str) -> Path:
-        return self.directory / "index" / f"{wanted.removeprefix(PREFIX)}.json"
+    def _get_index_path(self, wanted: str) -> Path:
+        return self.directory / "index" / f"{wanted.removeprefix(HASH_PREFIX)}.json"
 
-    def _tree(self, wanted: str) -> Path:
-        return self.directory / "trees" / wanted.removeprefix(PREFIX)
+    def _get_tree_path(self, wanted: str) -> Path:
+        return self.directory / "trees" / wanted.removeprefix(HASH_PREFIX)
 
 
-def _put(path: Path, data: bytes) -> None:
+def _write_atomically(path: Path, data: bytes) -> None:
     if path.is_file() and path.read_bytes() == data:
         return
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -149,8 +159,8 @@ def _put(path: Path, data: bytes) -> None:
     part.replace(path)
 
 
-def _get(path: Path) -> bytes:
+def _read_stored_file(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except OSError as error:
-        raise Missing(f"{path.name}: {error.strerror}") from None
+        raise ContentMissing(f"{path.name}: {error.strerror}") from None

@@ -1,7 +1,7 @@
-"""What `swoosh helper` does for the projects of a cluster: it merges accepted work, and serves councils.
+"""Implements the work of `swoosh helper`, which merges accepted work and serves councils for a cluster's projects.
 
 `swoosh up` does the same for its own repository. Several helpers may run at once, on the same or different machines.
-One stream of events serves all projects, so that a helper needs one connection however many there are.
+One stream of events serves all projects, so a helper needs only one connection, however many projects there are.
 """
 
 from __future__ import annotations
@@ -25,27 +25,27 @@ from cluster.agents.issues.driver import IssueSync
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.network.repositories import repository_of
+from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_all, until_one_ends
-from cluster.worker.council import Council
+from cluster.runtime.together import cancel_and_wait, run_until_first_ends
+from cluster.worker.council import CouncilService
 from swoosh.client import Accepted, Client, Outcome, Unavailable
-from swoosh.client.client import AT_ONCE
+from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import Delivery, ForgeKind
 
-AGAIN_SECONDS = 60.0
-"""How long to wait before a project whose service has failed is served again."""
-PAUSE_SECONDS = 1.0
-"""How long to wait before the cluster is asked for its projects again."""
-REMIND_SECONDS = 3_600.0
-"""How often a lasting failure is told again."""
+SERVICE_RETRY_SECONDS = 60.0
+"""A project's failed service is restarted after this time."""
+LISTING_RETRY_SECONDS = 1.0
+"""The helper waits this long before it asks the cluster for its projects again."""
+FAILURE_REMINDER_SECONDS = 3_600.0
+"""A lasting failure is reported again at this interval."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeAccess:
-    """How to reach the projects' forges. ``api`` is the address of the API, if it is not the usual one.
+    """Says how to reach the projects' forges. ``api`` is the address of the API, if it is not the usual one.
 
-    ``only_pull_requests`` is the kind that ``--pull-requests`` names. Without it, issues are followed too.
+    ``only_pull_requests`` is the kind of forge that ``--pull-requests`` names. Without it, issues are followed too.
     """
 
     tokens: TokenFinder
@@ -54,8 +54,8 @@ class ForgeAccess:
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
-    """Which projects to serve (all, if none is named), and how. With a ``forge``, pull requests replace merges."""
+class HelperSettings:
+    """Says which projects to serve (all, if none is named), and how. With a ``forge``, pull requests replace merges."""
 
     projects: Collection[str] = ()
     check_seconds: float = CHECK_SECONDS
@@ -63,15 +63,21 @@ class Settings:
     forge: ForgeAccess | None = None
 
 
-class Service(Enum):
-    """What a project may need. The value begins the names of the steps that make it necessary."""
+class HelperService(Enum):
+    """Lists the services that a project may need.
+
+    Each value is the prefix of the transitions that make the service necessary.
+    """
 
     MERGING = "TASK"
     COUNCIL = "COUNCIL"
 
 
 class _SharedStreamBoard(MergerBoard):
-    """A board whose changes come from the helper's one stream. It also tells of merges and reopened tasks."""
+    """Implements a board whose changes come from the helper's single event stream.
+
+    It also reports merges and reopened tasks.
+    """
 
     def __init__(self, client: Client, project: str, clock: Clock, say: Callable[[str], None]) -> None:
         super().__init__(client, project, clock)
@@ -79,10 +85,10 @@ class _SharedStreamBoard(MergerBoard):
         self._listeners: dict[asyncio.Event, tuple[str, ...]] = {}
         """What wakes each caller of ``changes``, and the steps that it ignores."""
 
-    def tell(self, text: str) -> None:
+    def print_project_message(self, text: str) -> None:
         self._say(f"{self.project}: {text}")
 
-    def notify(self, transition: str) -> None:
+    def wake_listeners(self, transition: str) -> None:
         for changed, ignored in self._listeners.items():
             if transition not in ignored:
                 changed.set()
@@ -99,37 +105,41 @@ class _SharedStreamBoard(MergerBoard):
             del self._listeners[changed]
 
     async def merged(self, task: str, commit: str, merged: str, **how: Any) -> Outcome:
-        return self._told(await super().merged(task, commit, merged, **how), f"{task} is merged as {merged}")
+        return self._report_if_accepted(
+            await super().merged(task, commit, merged, **how), f"{task} is merged as {merged}"
+        )
 
     async def reopen(self, task: str, reason: str, **how: Any) -> Outcome:
-        return self._told(await super().reopen(task, reason, **how), f"{task} is open again: {reason}")
+        return self._report_if_accepted(await super().reopen(task, reason, **how), f"{task} is open again: {reason}")
 
-    def _told(self, outcome: Outcome, text: str) -> Outcome:
+    def _report_if_accepted(self, outcome: Outcome, text: str) -> Outcome:
         if isinstance(outcome, Accepted):
-            self.tell(text)
+            self.print_project_message(text)
         return outcome
 
 
 @dataclass(frozen=True, slots=True)
 class Helper:
-    """Serves the projects of one cluster. ``list_projects`` gives the rows of ``GET /projects``."""
+    """Serves the projects of one cluster. ``list_projects`` yields the rows of ``GET /projects``."""
 
     client: Client
     list_projects: Callable[[Client], AsyncIterator[Mapping[str, Any]]]
-    settings: Settings
+    settings: HelperSettings
     clock: Clock
     say: Callable[[str], None]
 
     async def run(self) -> None:
         """Merge for each project from its first task on, and serve its council from the first election on."""
-        boards: dict[str, dict[Service, _SharedStreamBoard]] = {}
+        boards: dict[str, dict[HelperService, _SharedStreamBoard]] = {}
         serving: list[asyncio.Future[None]] = []
         try:
-            async for event in self.client.watch("*", after=AT_ONCE):
+            async for event in self.client.watch("*", after=RESYNC_EVENT_ID):
                 if event.id:
-                    needed = {event.project: [each for each in Service if event.transition.startswith(each.value)]}
+                    needed = {
+                        event.project: [each for each in HelperService if event.transition.startswith(each.value)]
+                    }
                 else:  # the stream has just begun, or has a gap
-                    needed = await self._all_needed()
+                    needed = await self._fetch_needed_services()
                 for project, services in needed.items():
                     if self.settings.projects and project not in self.settings.projects:
                         continue
@@ -139,45 +149,57 @@ class Helper:
                             served[service] = _SharedStreamBoard(self.client, project, self.clock, self.say)
                             serving.append(asyncio.ensure_future(self._keep_serving(served[service], service)))
                     for board in served.values():
-                        board.notify(event.transition)
+                        board.wake_listeners(event.transition)
         finally:
-            await end_all(serving)
+            await cancel_and_wait(serving)
 
-    async def _all_needed(self) -> dict[str, list[Service]]:
-        """The services that each project needs. Asks until the cluster answers."""
+    async def _fetch_needed_services(self) -> dict[str, list[HelperService]]:
+        """Fetch the services that each project needs. Retry until the cluster responds."""
         while True:
             try:
-                return {row["project"]: _needed(row["phases"]) async for row in self.list_projects(self.client)}
+                return {
+                    row["project"]: _list_needed_services(row["phases"])
+                    async for row in self.list_projects(self.client)
+                }
             except Unavailable as error:
                 self.say(str(error))
-                await self.clock.sleep(max(PAUSE_SECONDS, error.retry_after))
+                await self.clock.sleep(max(LISTING_RETRY_SECONDS, error.retry_after))
 
-    async def _keep_serving(self, board: _SharedStreamBoard, service: Service) -> None:
-        said, remind_at = "", 0.0
+    async def _keep_serving(self, board: _SharedStreamBoard, service: HelperService) -> None:
+        last_problem, remind_at = "", 0.0
         while True:
             try:
-                home = await _home_of_project(self.client, board.project)
-                if service is Service.MERGING:
-                    await self._merge(board, home)
+                home = await _open_project_repository(self.client, board.project)
+                if service is HelperService.MERGING:
+                    await self._run_merger(board, home)
                 else:
-                    await Council(self.client, board, home.folder / "content", self.clock, board.tell).run()
+                    await CouncilService(
+                        self.client, board, home.folder / "content", self.clock, board.print_project_message
+                    ).run()
             except Exception as error:  # whatever it is, the project is served again
-                trouble = str(error) or repr(error)
-                if trouble != said or self.clock.monotonic() >= remind_at:
-                    said, remind_at = trouble, self.clock.monotonic() + REMIND_SECONDS
-                    board.tell(trouble)
-                await self.clock.sleep(AGAIN_SECONDS)
+                problem = str(error) or repr(error)
+                if problem != last_problem or self.clock.monotonic() >= remind_at:
+                    last_problem, remind_at = problem, self.clock.monotonic() + FAILURE_REMINDER_SECONDS
+                    board.print_project_message(problem)
+                await self.clock.sleep(SERVICE_RETRY_SECONDS)
 
-    async def _merge(self, board: _SharedStreamBoard, home: Home) -> None:
+    async def _run_merger(self, board: _SharedStreamBoard, home: Home) -> None:
         """Merge accepted work, or open pull requests for it."""
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
-        merger = partial(Merger, board, repository, self.clock, board.tell, check_seconds=self.settings.check_seconds)
+        merger = partial(
+            Merger,
+            board,
+            repository,
+            self.clock,
+            board.print_project_message,
+            check_seconds=self.settings.check_seconds,
+        )
         if access is None:
-            board.tell(f"merges in {home.top}")
+            board.print_project_message(f"merges in {home.top}")
             await merger().run()
             return
         remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
-        connection = await self._connect(remote, access)
+        connection = await self._connect_to_forge(remote, access)
         forge, issues = connection.forge, list[IssueSync]()
         delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
         delivering = merger(forge=forge, delivery=delivery)
@@ -190,16 +212,19 @@ class Helper:
                     board,
                     forge,
                     self.clock,
-                    board.tell,
+                    board.print_project_message,
                     is_on_base_branch=delivering.base_branch.is_on_base_branch,
                     label=LABEL,
                 )
             )
-        board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
-        await until_one_ends(delivering.run(), *(each.run() for each in issues))
+        board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
+        await run_until_first_ends(delivering.run(), *(each.run() for each in issues))
 
-    async def _connect(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
-        """With ``--pull-requests``, the token is for the host of any project. It may lack the right to push."""
+    async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
+        """Connect to the project's forge.
+
+        With ``--pull-requests``, the token is used for any project's host, and may lack the right to push.
+        """
         kind = access.only_pull_requests
         named_by = HostChosenBy.USER if kind or access.api or self.settings.projects else HostChosenBy.PROJECT
         return await discovery.connect_to_forge(
@@ -207,22 +232,22 @@ class Helper:
         )
 
 
-def _needed(phases: Mapping[str, str]) -> list[Service]:
+def _list_needed_services(phases: Mapping[str, str]) -> list[HelperService]:
     has_council = phases.get("Council", "PLAN_ROLES") != "PLAN_ROLES"
-    return [Service.MERGING] * ("Tasks" in phases) + [Service.COUNCIL] * has_council
+    return [HelperService.MERGING] * ("Tasks" in phases) + [HelperService.COUNCIL] * has_council
 
 
-async def _home_of_project(client: Client, project: str) -> Home:
-    """The repository that a project names if it is on this machine, and else a clone of it.
+async def _open_project_repository(client: Client, project: str) -> Home:
+    """Return the project's repository if it is on this machine, or else a clone of it.
 
     Raises:
-        GitError: it cannot be reached.
-        ValueError: the project names none that can be used.
+        GitError: The repository cannot be reached.
+        ValueError: The project names no usable repository.
     """
     state = await client.state(project, projection=["Meta"])
     named = state.projection["Meta"]["Repository"] if state else ""
     if not named:
         raise ValueError("the project names no repository, so the helper neither merges its work nor ingests content")
-    address = repository_of(named)
+    address = parse_repository_address(named)
     parts = urlsplit(address)
     return await find_home(Path(unquote(parts.path))) if parts.scheme == "file" else await open_cached_clone(address)

@@ -22,42 +22,42 @@ from typing import Any
 
 import msgspec
 
-from cluster.network.repositories import repository_of
+from cluster.network.repositories import parse_repository_address
 from cluster.shhh.policy import BUILT_IN
-from cluster.shhh.report import breach, quarantining
-from cluster.shhh.scanner import Finding, Scanner
-from cluster.shhh.tree import text_of
+from cluster.shhh.report import breach, select_quarantining_findings
+from cluster.shhh.scanner import Scanner, SecretFinding
+from cluster.shhh.tree import decode_for_scanning
 from cluster.worker import validation
-from cluster.worker.common import Done, GaveUp, Step, Wait, unless_held
-from cluster.worker.content import SUBMODULE, Entry
-from cluster.worker.corpus import Corpus, Missing
-from cluster.worker.repository import Git, Source, Unfit, Unreachable
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_project_or_wait
+from cluster.worker.content import SUBMODULE, ContentTreeEntry
+from cluster.worker.corpus import ContentMissing, Corpus
+from cluster.worker.repository import CommitSource, GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
 from swoosh.client import State
-from swoosh.client.tasks import HOLDS
-from swoosh.guards import was_released
+from swoosh.client.tasks import HOLD_REGIONS
+from swoosh.guards import is_finding_released
 from swoosh.state import Policy
 
-FOLLOW_SECONDS = 30.0
-_ISSUE = "/issues/"
-"""Is in the address of an issue at GitHub, GitLab, Gitea and Forgejo."""
+REF_POLL_SECONDS = 30.0
+_ISSUE_URL_MARKER = "/issues/"
+"""The URL of an issue contains this at GitHub, GitLab, Gitea and Forgejo."""
 BUILT_IN_SCANNER = Scanner(BUILT_IN)
 
 
-class Ingest:
-    """Decides what is due in the ingestion of one project.
+class IngestionWorker:
+    """Decides which step is due in the ingestion of one project.
 
     Args:
-        repository: what to ingest, in the form of ``repository_of``; None for the project's own repository.
-        ref: the branch, tag, full ref name or commit.
-        follow: whether to build a new version each time the ref moves.
-        scanner: finds what policy forbids in a document.
+        repository: Names the repository to ingest, in the form of ``repository_of``. None means the project's own.
+        ref: Names the branch, tag, full ref name or commit.
+        follow: Builds a new version each time the ref moves.
+        scanner: Finds content in a document that the policy forbids.
     """
 
-    regions: tuple[str, ...] = ("Meta", "Ingestion", "Execution", *HOLDS)
+    regions: tuple[str, ...] = ("Meta", "Ingestion", "Execution", *HOLD_REGIONS)
 
     def __init__(
         self,
-        git: Git,
+        git: GitRepositoryReader,
         corpus: Corpus,
         *,
         repository: str | None = None,
@@ -68,105 +68,115 @@ class Ingest:
         self._git, self._corpus = git, corpus
         self._repository, self._ref = repository, ref
         self._follow, self._scanner = follow, scanner
-        self._failed: tuple[Source, str] | None = None
-        self._newest: Source | None = None
-        self._followed: Source | None = None
+        self._failed: tuple[CommitSource, str] | None = None
+        self._newest: CommitSource | None = None
+        self._followed: CommitSource | None = None
         """The newest commit of the ref, and the newest that the project was given."""
 
-    async def decide(self, seen: State | None) -> Step | Wait | Done:
-        project = unless_held(seen)
-        if isinstance(project, Wait):
+    async def decide(self, seen: State | None) -> WorkerStep | WorkerWait | WorkerDone:
+        project = get_project_or_wait(seen)
+        if isinstance(project, WorkerWait):
             return project
         try:
-            return await self._due(project.projection)
-        except Unreachable as error:
+            return await self._decide_for_phase(project.projection)
+        except RepositoryUnreachable as error:
             if not self._follow:
-                raise GaveUp(str(error)) from None
-            return Wait(f"the repository: {error}", FOLLOW_SECONDS)
+                raise WorkerGaveUp(str(error)) from None
+            return WorkerWait(f"the repository: {error}", REF_POLL_SECONDS)
 
-    async def _due(self, regions: dict[str, Any]) -> Step | Wait | Done:
-        ingestion, repository = regions["Ingestion"], self._repository_of(regions)
+    async def _decide_for_phase(self, regions: dict[str, Any]) -> WorkerStep | WorkerWait | WorkerDone:
+        ingestion, repository = regions["Ingestion"], self._choose_repository(regions)
         if self._newest is not None and ingestion["SourceSet"] == [str(self._newest)]:
             self._followed = self._newest
         match ingestion["Phase"]:
             case "DISCOVER":
-                return await self._discover(ingestion, repository)
+                return await self._decide_discover_step(ingestion, repository)
             case "READY":
-                return await self._ready(regions, repository)
+                return await self._decide_ready_step(regions, repository)
             case phase:
                 policy = msgspec.convert(regions["Policy"], Policy)
-                return await self._build(phase, ingestion, await self._source(ingestion, repository), policy)
+                return await self._decide_build_step(
+                    phase, ingestion, await self._resolve_current_source(ingestion, repository), policy
+                )
 
-    async def _discover(self, ingestion: dict[str, Any], repository: str) -> Step | Wait:
+    async def _decide_discover_step(self, ingestion: dict[str, Any], repository: str) -> WorkerStep | WorkerWait:
         if self._failed is not None and not self._follow:
-            raise GaveUp(self._failed[1])
+            raise WorkerGaveUp(self._failed[1])
         if self._follow and ingestion["ContentHash"] and ingestion["LastError"]:
-            return Step("INGESTION_INDEX_ROLLED_BACK", {"reason": ingestion["LastError"]})
-        source = await self._git.resolve(repository, self._ref)
+            return WorkerStep("INGESTION_INDEX_ROLLED_BACK", {"reason": ingestion["LastError"]})
+        source = await self._git.resolve_ref(repository, self._ref)
         if self._failed is not None and self._failed[0] == source:
-            return Wait(f"{self._ref} to move on from {source.commit}: {self._failed[1]}", FOLLOW_SECONDS)
-        return Step("INGESTION_SOURCES_RESOLVED", {"sources": [str(source)]})
+            return WorkerWait(f"{self._ref} to move on from {source.commit}: {self._failed[1]}", REF_POLL_SECONDS)
+        return WorkerStep("INGESTION_SOURCES_RESOLVED", {"sources": [str(source)]})
 
-    async def _build(self, phase: str, ingestion: dict[str, Any], source: Source, policy: Policy) -> Step:
-        """The next step of a build in progress. Content missing from the corpus is fetched again."""
+    async def _decide_build_step(
+        self, phase: str, ingestion: dict[str, Any], source: CommitSource, policy: Policy
+    ) -> WorkerStep:
+        """Return the next step of a build in progress. Content that is missing from the corpus is fetched again."""
         try:
             if phase == "FETCH":
-                return Step("INGESTION_FETCHED", {"content_hash": await self._git.read(source, self._corpus)})
+                return WorkerStep(
+                    "INGESTION_FETCHED", {"content_hash": await self._git.fetch_into_corpus(source, self._corpus)}
+                )
             candidate = ingestion["Candidate"]
-            entries = await self._entries(candidate, source)
+            entries = await self._load_or_fetch_tree(candidate, source)
             if phase == "VALIDATE":
-                return self._validate(entries, policy)
-            self._corpus.keep_index(candidate)
-            return Step("INGESTION_INDEXED", {"content_hash": candidate})
-        except Unfit as error:
-            return self._give_up(source, error)
-        except Unreachable as error:
-            if self._follow and await self._git.resolve(source.repository, self._ref) == source:
+                return self._validate_content(entries, policy)
+            self._corpus.store_index(candidate)
+            return WorkerStep("INGESTION_INDEXED", {"content_hash": candidate})
+        except UnacceptableContent as error:
+            return self._build_failure_step(source, error)
+        except RepositoryUnreachable as error:
+            if self._follow and await self._git.resolve_ref(source.repository, self._ref) == source:
                 raise  # the ref has not moved, so a later fetch may succeed
-            return self._give_up(source, error)
+            return self._build_failure_step(source, error)
 
-    def _give_up(self, source: Source, error: Exception) -> Step:
+    def _build_failure_step(self, source: CommitSource, error: Exception) -> WorkerStep:
         self._failed = (source, f"{source}: {error}")
-        return Step("INGESTION_FAILED", {"reason": self._failed[1]})
+        return WorkerStep("INGESTION_FAILED", {"reason": self._failed[1]})
 
-    def _validate(self, entries: list[Entry], policy: Policy) -> Step:
-        """Judge the content. What a policy signer has released before does not count again."""
-        found = validation.faults(entries, lambda link: self._corpus.document(link.hash))
-        fault = validation.reason(found)
+    def _validate_content(self, entries: list[ContentTreeEntry], policy: Policy) -> WorkerStep:
+        """Validate and scan the content. Findings that a policy signer has released before do not count again."""
+        found = validation.find_tree_problems(entries, lambda link: self._corpus.read_document(link.hash))
+        fault = validation.summarize_problems(found)
         if fault is not None:
-            raise Unfit(fault)
+            raise UnacceptableContent(fault)
         findings = tuple(
             each
-            for each in quarantining(tuple(self._findings(entries)))
-            if not was_released(policy, each.rule, each.location, each.value_hash)
+            for each in select_quarantining_findings(tuple(self._scan_documents(entries)))
+            if not is_finding_released(policy, each.rule, each.location, each.value_hash)
         )
         if findings:
-            return Step("INGESTION_REJECTED", breach(findings, self._scanner.policy, "the content"))
-        return Step("INGESTION_VALIDATED", {"outcomes": dict.fromkeys((*found, "scan"), "ok")})
+            return WorkerStep("INGESTION_REJECTED", breach(findings, self._scanner.policy, "the content"))
+        return WorkerStep("INGESTION_VALIDATED", {"outcomes": dict.fromkeys((*found, "scan"), "ok")})
 
-    async def _ready(self, regions: dict[str, Any], repository: str) -> Step | Wait | Done:
+    async def _decide_ready_step(
+        self, regions: dict[str, Any], repository: str
+    ) -> WorkerStep | WorkerWait | WorkerDone:
         ingestion = regions["Ingestion"]
-        await self._hold_index(ingestion)
+        await self._ensure_index_stored(ingestion)
         pinned = f"{ingestion['ContentHash']} is version {ingestion['ContentVersion']}"
         if not self._follow:
-            return Done(f"{pinned}{await self._left_out(ingestion, repository)}")
-        newest = self._newest = await self._git.resolve(repository, self._ref)
+            return WorkerDone(f"{pinned}{await self._describe_unindexed_commit(ingestion, repository)}")
+        newest = self._newest = await self._git.resolve_ref(repository, self._ref)
         was_rolled_back = repository in ingestion["SourceSet"] and ingestion["LastError"]
-        if self._followed is None and await self._is_pinned(newest, ingestion):
+        if self._followed is None and await self._is_already_indexed(newest, ingestion):
             self._followed = newest
         if newest == self._followed or ingestion["SourceSet"] == [str(newest)] or was_rolled_back:
             self._followed = newest
-            return Wait(f"{self._ref} to move on; {pinned}", FOLLOW_SECONDS)
+            return WorkerWait(f"{self._ref} to move on; {pinned}", REF_POLL_SECONDS)
         if regions["Execution"]["Phase"] not in ("IDLE", "PLAN"):
-            return Wait(f"the running plan to end, before {newest.commit} is indexed", FOLLOW_SECONDS)
+            return WorkerWait(f"the running plan to end, before {newest.commit} is indexed", REF_POLL_SECONDS)
         reason = f"{self._ref} moved on to {newest.commit}"
-        return Step("INGESTION_REINDEX_REQUESTED", {"reason": reason, "sources": [str(newest)]})
+        return WorkerStep("INGESTION_REINDEX_REQUESTED", {"reason": reason, "sources": [str(newest)]})
 
-    async def _left_out(self, ingestion: dict[str, Any], repository: str) -> str:
-        """What a run that does not follow the ref leaves as it is."""
+    async def _describe_unindexed_commit(self, ingestion: dict[str, Any], repository: str) -> str:
+        """Return a note if the ref may point to a commit that is not indexed, for a run that does not follow the
+        ref.
+        """
         try:
-            newest = await self._git.resolve(repository, self._ref)
-        except (Unreachable, Unfit) as error:
+            newest = await self._git.resolve_ref(repository, self._ref)
+        except (RepositoryUnreachable, UnacceptableContent) as error:
             return f"; whether {self._ref} is another one is not known: {error}"
         if ingestion["SourceSet"] == [str(newest)]:
             return ""
@@ -174,65 +184,67 @@ class Ingest:
 
     # --- leaves -------------------------------------------------------------------------------------------------------
 
-    async def _entries(self, content: str, source: Source) -> list[Entry]:
-        """The tree with this content hash, from the corpus or from its source.
+    async def _load_or_fetch_tree(self, content: str, source: CommitSource) -> list[ContentTreeEntry]:
+        """Return the entries of the tree with this content hash, from the corpus or else from its source.
 
         Raises:
-            Unfit: the source has other content.
+            UnacceptableContent: The source has different content.
         """
         try:
-            return self._corpus.tree(content)
-        except Missing:
-            found = await self._git.read(source, self._corpus)
+            return self._corpus.read_tree(content)
+        except ContentMissing:
+            found = await self._git.fetch_into_corpus(source, self._corpus)
         if found != content:
-            raise Unfit(f"its content is {found}, not {content}")
-        return self._corpus.tree(content)
+            raise UnacceptableContent(f"its content is {found}, not {content}")
+        return self._corpus.read_tree(content)
 
-    async def _is_pinned(self, newest: Source, ingestion: dict[str, Any]) -> bool:
-        """Whether another worker has indexed this commit, although the sources name none."""
-        if any(map(Source.parse, ingestion["SourceSet"])):
+    async def _is_already_indexed(self, newest: CommitSource, ingestion: dict[str, Any]) -> bool:
+        """Return whether another worker has indexed this commit, although the sources name no commit."""
+        if any(map(CommitSource.parse, ingestion["SourceSet"])):
             return False
         try:
-            return bool(await self._git.read(newest, self._corpus) == ingestion["ContentHash"])
-        except Unfit:
+            return bool(await self._git.fetch_into_corpus(newest, self._corpus) == ingestion["ContentHash"])
+        except UnacceptableContent:
             return False
 
-    async def _hold_index(self, ingestion: dict[str, Any]) -> None:
-        """Make sure that the pinned version is stored here, also if another machine built it."""
-        sources = [Source.parse(text) for text in ingestion["SourceSet"] if _ISSUE not in text]
+    async def _ensure_index_stored(self, ingestion: dict[str, Any]) -> None:
+        """Make sure that the pinned version is stored here, even if another machine built it."""
+        sources = [CommitSource.parse(text) for text in ingestion["SourceSet"] if _ISSUE_URL_MARKER not in text]
         content = ingestion["ContentHash"]
         if not self._corpus.has_index(content) and len(sources) == 1 and sources[0] is not None:
             try:
-                await self._entries(content, sources[0])
-                self._corpus.keep_index(content)
-            except Unfit:
+                await self._load_or_fetch_tree(content, sources[0])
+                self._corpus.store_index(content)
+            except UnacceptableContent:
                 return  # after a rollback, the version has another source
 
-    def _findings(self, entries: list[Entry]) -> Iterator[Finding]:
-        """What policy forbids in the documents, each with its place: ``path:line``."""
+    def _scan_documents(self, entries: list[ContentTreeEntry]) -> Iterator[SecretFinding]:
+        """Yield the policy's findings in the documents, each with its location as ``path:line``."""
         for entry in entries:
             if entry.kind != SUBMODULE:
                 path = unicodedata.normalize("NFC", entry.path.decode("utf-8"))
-                yield from self._scanner.scan_lines(text_of(self._corpus.document(entry.hash)), path)
+                yield from self._scanner.scan_lines(decode_for_scanning(self._corpus.read_document(entry.hash)), path)
 
-    def _repository_of(self, regions: dict[str, Any]) -> str:
+    def _choose_repository(self, regions: dict[str, Any]) -> str:
         try:
-            return self._repository or repository_of(regions["Meta"]["Repository"])
+            return self._repository or parse_repository_address(regions["Meta"]["Repository"])
         except ValueError as error:
-            raise GaveUp(f"name a repository: the project's own cannot be used: {error}") from None
+            raise WorkerGaveUp(f"name a repository: the project's own cannot be used: {error}") from None
 
-    async def _source(self, ingestion: dict[str, Any], repository: str) -> Source:
-        """The source being ingested. If no commit was named, the ref says which one: WHOOSH's callers name the
-        repository, or only issues, which are tasks and no content.
+    async def _resolve_current_source(self, ingestion: dict[str, Any], repository: str) -> CommitSource:
+        """Return the source that is being ingested.
+
+        If no commit was named, resolve the ref. WHOOSH's callers name only the repository, or only issues, which are
+        tasks and not content.
 
         Raises:
-            GaveUp: it is from another repository.
+            WorkerGaveUp: The source is in another repository.
         """
-        named = [each for each in ingestion["SourceSet"] if _ISSUE not in each]
-        source = Source.parse(named[0]) if len(named) == 1 else None
+        named = [each for each in ingestion["SourceSet"] if _ISSUE_URL_MARKER not in each]
+        source = CommitSource.parse(named[0]) if len(named) == 1 else None
         if source is not None and source.repository == repository:
             return source
         if repository in named or not named:
-            self._followed = await self._git.resolve(repository, self._ref)
+            self._followed = await self._git.resolve_ref(repository, self._ref)
             return self._followed
-        raise GaveUp(f"the project is ingesting {', '.join(named)}, not {repository}")
+        raise WorkerGaveUp(f"the project is ingesting {', '.join(named)}, not {repository}")

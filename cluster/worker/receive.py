@@ -1,7 +1,7 @@
-"""``swoosh worker receive``: an effect receiver that creates a directory for each provisioned asset.
+"""Implements ``swoosh worker receive``, an effect receiver that creates a directory for each provisioned asset.
 
-ROOT/ledger.jsonl             every request, in order
-ROOT/assets/PROJECT/ASSET/    the current assets
+* ``ROOT/ledger.jsonl`` records every request, in order.
+* ``ROOT/assets/PROJECT/ASSET/`` is the directory of a current asset.
 """
 
 from __future__ import annotations
@@ -17,34 +17,34 @@ from typing import Literal
 
 from aiohttp import web
 
-from cluster.http.connections import listening
+from cluster.http.connections import serve_app_on_port
 from cluster.runtime import exits
-from cluster.runtime.durable import sync_names
+from cluster.runtime.durable import sync_directory
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import stop_signal
+from cluster.runtime.process import catch_stop_signals
 from cluster.storage import append_file
-from cluster.worker.receiver import Answer, Receiver
+from cluster.worker.receiver import EffectReceiver, ReceiverResponse
 from swoosh.hashing import digest
 
-BODY_BYTES_MAX = 64 * 1024
-FREE_BYTES_MIN = 64 << 20
+MAX_BODY_BYTES = 64 * 1024
+MIN_FREE_DISK_BYTES = 64 << 20
 """With less free disk space than this, an asset's health is amber."""
-_PLAIN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]*")
+_SAFE_NAME_PATTERN = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]*")
 
-Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+RequestHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class FileLedger:
-    """A file of lines, each on the disk before `append` returns. Only one program can have it open.
+    """Stores lines in a file, each on disk before `append` returns. Only one program can have the file open.
 
     Raises:
-        OSError: the file cannot be opened or created, or another program has it open.
+        OSError: The file cannot be opened or created, or another program has it open.
     """
 
     def __init__(self, path: Path) -> None:
         self._path, self._descriptor = path, os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
         fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        _sync(path.parent)
+        _sync_directory_or_exit(path.parent)
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(self._path.read_bytes().split(b"\n")[:-1])  # a crash may leave half a line
@@ -54,102 +54,105 @@ class FileLedger:
         try:
             append_file.append_lines(self._path, line + b"\n")
         except OSError as error:
-            exits.fatal(ExitCode.DISK, "write failed", path=str(self._path), error=str(error))
+            exits.exit_fatally(ExitCode.DISK, "write failed", path=str(self._path), error=str(error))
 
     def close(self) -> None:
         """Close the file and release its lock."""
         os.close(self._descriptor)
 
 
-class Directories:
-    """Assets as directories below a root. Changes are on the disk when a call returns."""
+class DirectoryAssetStore:
+    """Stores assets as directories below a root. Changes are on disk when a call returns."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
 
     def build(self, project: str, asset: str) -> None:
-        path = self.path(project, asset)
+        path = self.get_asset_path(project, asset)
         path.mkdir(parents=True, exist_ok=True)
         for parent in (path.parent, self._root):
-            _sync(parent)
+            _sync_directory_or_exit(parent)
 
     def clear(self, project: str, asset: str) -> None:
-        path = self.path(project, asset)
+        path = self.get_asset_path(project, asset)
         if path.exists():
             shutil.rmtree(path)
-            _sync(path.parent)
+            _sync_directory_or_exit(path.parent)
 
     def fault(self, project: str, asset: str) -> tuple[Literal["amber", "red"], str] | None:
-        path = self.path(project, asset)
+        path = self.get_asset_path(project, asset)
         if not path.is_dir():
             return "red", f"the directory of {asset} is gone"
-        if shutil.disk_usage(path).free < FREE_BYTES_MIN:
+        if shutil.disk_usage(path).free < MIN_FREE_DISK_BYTES:
             return "amber", f"the disk of {asset} is nearly full"
         return None
 
-    def path(self, project: str, asset: str) -> Path:
-        """The directory of an asset. A name with special characters, such as ``..`` or ``a/b``, is replaced by its
-        hash.
+    def get_asset_path(self, project: str, asset: str) -> Path:
+        """Return the directory of an asset.
+
+        A name with special characters, such as ``..`` or ``a/b``, is replaced by its hash.
         """
-        return self._root / _plain(project) / _plain(asset)
+        return self._root / _to_safe_file_name(project) / _to_safe_file_name(asset)
 
 
-def _sync(directory: Path) -> None:
+def _sync_directory_or_exit(directory: Path) -> None:
     try:
-        sync_names(directory)
+        sync_directory(directory)
     except OSError as error:
-        exits.fatal(ExitCode.DISK, "sync failed", path=str(directory), error=str(error))
+        exits.exit_fatally(ExitCode.DISK, "sync failed", path=str(directory), error=str(error))
 
 
-def _plain(name: str) -> str:
-    return name if _PLAIN.fullmatch(name) else digest("name", name).replace("sha256-", "@")
+def _to_safe_file_name(name: str) -> str:
+    return name if _SAFE_NAME_PATTERN.fullmatch(name) else digest("name", name).replace("sha256-", "@")
 
 
-def receiver_app(receiver: Receiver, token: str = "") -> web.Application:
-    """The receiver's protocol over HTTP. If a token is given, every request needs it."""
+def build_receiver_app(receiver: EffectReceiver, token: str = "") -> web.Application:
+    """Build the HTTP application for the receiver's protocol. If a token is given, every request needs it."""
 
     @web.middleware
-    async def guarded(request: web.Request, handler: Handler) -> web.StreamResponse:
+    async def guarded(request: web.Request, handler: RequestHandler) -> web.StreamResponse:
         given = request.headers.get("Authorization", "")
         if token and not hmac.compare_digest(given.encode(errors="replace"), f"Bearer {token}".encode()):
             return web.json_response({"error": "a bearer token is needed"}, status=401)
         return await handler(request)
 
     async def post_effect(request: web.Request) -> web.Response:
-        return _reply(receiver.effect(await request.read()))
+        return _to_json_response(receiver.handle_effect_request(await request.read()))
 
     async def get_capacity(_: web.Request) -> web.Response:
-        return _reply(receiver.capacity())
+        return _to_json_response(receiver.report_capacity())
 
     async def get_health(request: web.Request) -> web.Response:
-        return _reply(receiver.health(request.match_info["project"]))
+        return _to_json_response(receiver.report_health(request.match_info["project"]))
 
-    app = web.Application(middlewares=[guarded], client_max_size=BODY_BYTES_MAX)
+    app = web.Application(middlewares=[guarded], client_max_size=MAX_BODY_BYTES)
     app.router.add_post("/effects", post_effect)
     app.router.add_get("/capacity", get_capacity)
     app.router.add_get("/health/{project}", get_health)
     return app
 
 
-async def serve(root: Path, host: str, port: int, *, units: int, token: str, say: Callable[[str], None]) -> None:
+async def serve_receiver(
+    root: Path, host: str, port: int, *, units: int, token: str, say: Callable[[str], None]
+) -> None:
     """Serve until SIGTERM or SIGINT.
 
     Raises:
-        OSError: the root or the port cannot be used.
-        ValueError: the ledger is damaged.
+        OSError: The root or the port cannot be used.
+        ValueError: The ledger is damaged.
     """
     assets = root / "assets"
     assets.mkdir(parents=True, exist_ok=True)
     ledger = FileLedger(root / "ledger.jsonl")
-    app = receiver_app(Receiver(ledger, Directories(assets), units), token)
-    stopped = stop_signal()
+    app = build_receiver_app(EffectReceiver(ledger, DirectoryAssetStore(assets), units), token)
+    stopped = catch_stop_signals()
     try:
-        async with listening(app, host, port):
+        async with serve_app_on_port(app, host, port):
             say(f"receiving on {host}:{port}, {units} units below {root}")
             await stopped
     finally:
         ledger.close()
 
 
-def _reply(answer: Answer) -> web.Response:
+def _to_json_response(answer: ReceiverResponse) -> web.Response:
     return web.json_response(answer.document, status=answer.status)

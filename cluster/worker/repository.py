@@ -1,4 +1,4 @@
-"""Reading git repositories: the commit that a name refers to, and the files of a commit.
+"""Reads git repositories: it resolves names to commits, and fetches the files of a commit.
 
 The ``git`` program does the work, without a shell. Nothing is checked out: files are read from the object database and
 stored by hash, so paths, links, hooks, filters and attributes of a repository have no effect. Repositories are not
@@ -17,22 +17,31 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from cluster.network.repositories import SCHEMES
+from cluster.network.repositories import ALLOWED_GIT_SCHEMES
 from cluster.runtime.children import ChildProcess
-from cluster.runtime.clock import Clock, done_by
-from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, Entry
+from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
 from cluster.worker.corpus import Corpus
 from swoosh.hashing import is_commit
 
-INHERITED = ("PATH", "HOME", "SSH_AUTH_SOCK", "http_proxy", "https_proxy", "no_proxy", "HTTPS_PROXY", "NO_PROXY")
-"""The environment variables passed on to git. HOME gives it the user's credential helpers."""
-_QUIET = {
-    "GIT_ALLOW_PROTOCOL": ":".join(SCHEMES),
+INHERITED_GIT_VARIABLES = (
+    "PATH",
+    "HOME",
+    "SSH_AUTH_SOCK",
+    "http_proxy",
+    "https_proxy",
+    "no_proxy",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+)
+"""Git inherits these environment variables. HOME gives it the user's credential helpers."""
+_NONINTERACTIVE_GIT_ENVIRONMENT = {
+    "GIT_ALLOW_PROTOCOL": ":".join(ALLOWED_GIT_SCHEMES),
     "GIT_SSH_COMMAND": "ssh -oBatchMode=yes",
     "GIT_TERMINAL_PROMPT": "0",
     "LC_ALL": "C",
 }
-_CONFIG = (
+_GIT_CONFIG_OVERRIDES = (
     "core.askPass=",
     "core.bigFileThreshold=1m",  # larger files are streamed instead of held in memory
     "core.fsmonitor=false",
@@ -41,14 +50,17 @@ _CONFIG = (
     "fetch.unpackLimit=1",  # one pack, so that the limit on a file's size also limits a fetch
     "gc.auto=0",
 )
-_KINDS = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
-_DIGITS = {40: "sha1", 64: "sha256"}
-_ENTRY_BYTES = 2_048
-"""Of an entry in a listing, on average at most."""
+_KINDS_BY_GIT_MODE = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
+_OBJECT_FORMATS_BY_LENGTH = {40: "sha1", 64: "sha256"}
+_MAX_AVERAGE_ENTRY_BYTES = 2_048
+"""The entries of a tree listing may take at most this many bytes on average."""
 
 
-class Bounds(NamedTuple):
-    """Limits for a repository. Bytes count both as sent and as unpacked; seconds are for one command."""
+class RepositoryLimits(NamedTuple):
+    """Limits the size of a repository.
+
+    The byte limits apply both as sent and as unpacked, and ``seconds`` applies to one command.
+    """
 
     total_bytes: int = 256 << 20
     document_bytes: int = 16 << 20
@@ -56,16 +68,19 @@ class Bounds(NamedTuple):
     seconds: float = 300.0
 
 
-class Unreachable(Exception):
-    """Git failed, for the reason given. It may succeed later."""
+class RepositoryUnreachable(Exception):
+    """Signals that git failed, for the reason given. It may succeed later."""
 
 
-class Unfit(Exception):
-    """The content exceeds a limit, and always will."""
+class UnacceptableContent(Exception):
+    """Signals that the content exceeds a limit, so that retrying cannot help."""
 
 
-class Source(NamedTuple):
-    """One commit of one repository. Its text form in a project's source set is ``git+<repository>@<commit>``."""
+class CommitSource(NamedTuple):
+    """Identifies one commit of one repository.
+
+    In a project's source set, it is written as ``git+<repository>@<commit>``.
+    """
 
     repository: str
     commit: str
@@ -74,79 +89,82 @@ class Source(NamedTuple):
         return f"git+{self.repository}@{self.commit}"
 
     @classmethod
-    def parse(cls, text: str) -> Source | None:
-        """Parse a source; None if the text is an address of another kind."""
+    def parse(cls, text: str) -> CommitSource | None:
+        """Parse a source. Return None if the text is another kind of address."""
         repository, at, commit = text.removeprefix("git+").rpartition("@")
         if not text.startswith("git+") or not at or not is_commit(commit):
             return None
         return cls(repository, commit)
 
 
-class Git:
-    """Reads repositories. ``environment`` holds the variables that git gets from this process: see INHERITED."""
+class GitRepositoryReader:
+    """Reads git repositories.
 
-    def __init__(self, clock: Clock, environment: Mapping[str, str], bounds: Bounds | None = None) -> None:
+    ``environment`` holds the variables that git gets from this process; see ``INHERITED_GIT_VARIABLES``.
+    """
+
+    def __init__(self, clock: Clock, environment: Mapping[str, str], bounds: RepositoryLimits | None = None) -> None:
         self._clock = clock
-        self._environment = {**environment, **_QUIET}
-        self.bounds = bounds or Bounds()
+        self._environment = {**environment, **_NONINTERACTIVE_GIT_ENVIRONMENT}
+        self.bounds = bounds or RepositoryLimits()
 
-    async def resolve(self, repository: str, ref: str) -> Source:
-        """The current commit of a branch, tag, full ref name or commit.
+    async def resolve_ref(self, repository: str, ref: str) -> CommitSource:
+        """Resolve a branch, tag, full ref name or commit to its current commit.
 
         Raises:
-            Unreachable: the repository could not be read, or has no such name.
+            RepositoryUnreachable: The repository could not be read, or has no such name.
         """
         if is_commit(ref):
-            return Source(repository, ref)
+            return CommitSource(repository, ref)
         if not ref or ref.startswith("-") or any(character in ref for character in " *?[\\^~:\n\0"):
-            raise Unreachable(f"{ref[:80]!r} names no ref")
+            raise RepositoryUnreachable(f"{ref[:80]!r} names no ref")
         names = (ref, f"refs/heads/{ref}", f"refs/tags/{ref}^{{}}", f"refs/tags/{ref}", f"{ref}^{{}}")
         with tempfile.TemporaryDirectory() as nowhere:
-            listed = await self._run(Path(nowhere), "ls-remote", "--", repository, *names)
+            listed = await self._run_git(Path(nowhere), "ls-remote", "--", repository, *names)
             lines = [line.partition("\t") for line in listed.read_text("utf-8", "replace").split("\n")]
         found = {name: commit for commit, _, name in lines if is_commit(commit)}
         commit = next((found[name] for name in (f"{ref}^{{}}", *names) if name in found), None)
         if commit is None:
-            raise Unreachable(f"{repository} has no {ref}")
-        return Source(repository, commit)
+            raise RepositoryUnreachable(f"{repository} has no {ref}")
+        return CommitSource(repository, commit)
 
-    async def read(self, source: Source, corpus: Corpus) -> str:
+    async def fetch_into_corpus(self, source: CommitSource, corpus: Corpus) -> str:
         """Store every file of a commit and its tree, and return the content hash.
 
         Raises:
-            Unreachable: it could not be fetched.
-            Unfit: it exceeds a limit, or is not a tree of files.
+            RepositoryUnreachable: The commit could not be fetched.
+            UnacceptableContent: It exceeds a limit, or is not a tree of files.
         """
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
-            place, form = Path(directory), _DIGITS[len(source.commit)]
-            await self._run(place, "init", "--quiet", "--bare", "--template=", f"--object-format={form}", ".")
+            place, form = Path(directory), _OBJECT_FORMATS_BY_LENGTH[len(source.commit)]
+            await self._run_git(place, "init", "--quiet", "--bare", "--template=", f"--object-format={form}", ".")
             quietly = ("--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head")
-            await self._run(place, "fetch", *quietly, "--", source.repository, source.commit)
-            size = self.bounds.documents * _ENTRY_BYTES
-            listed = await self._run(place, "ls-tree", "-r", "-z", "-l", "--full-tree", source.commit, most=size)
-            leaves = _leaves(listed.read_bytes(), self.bounds)
+            await self._run_git(place, "fetch", *quietly, "--", source.repository, source.commit)
+            size = self.bounds.documents * _MAX_AVERAGE_ENTRY_BYTES
+            listed = await self._run_git(place, "ls-tree", "-r", "-z", "-l", "--full-tree", source.commit, most=size)
+            leaves = _parse_tree_listing(listed.read_bytes(), self.bounds)
             wanted = list(dict.fromkeys(leaf.object for leaf in leaves if leaf.kind != SUBMODULE))
             asked, size = b"".join(name + b"\n" for name in wanted), size + self.bounds.total_bytes
-            with (await self._run(place, "cat-file", "--batch", send=asked, most=size)).open("rb") as objects:
-                kept = {name: corpus.keep(_document(objects, name)) for name in wanted}
-        kept |= {leaf.object: corpus.keep(leaf.object) for leaf in leaves if leaf.kind == SUBMODULE}
-        return corpus.keep_tree([Entry(leaf.path, leaf.kind, kept[leaf.object]) for leaf in leaves])
+            with (await self._run_git(place, "cat-file", "--batch", send=asked, most=size)).open("rb") as objects:
+                kept = {name: corpus.store_document(_read_next_blob(objects, name)) for name in wanted}
+        kept |= {leaf.object: corpus.store_document(leaf.object) for leaf in leaves if leaf.kind == SUBMODULE}
+        return corpus.store_tree([ContentTreeEntry(leaf.path, leaf.kind, kept[leaf.object]) for leaf in leaves])
 
-    async def _run(self, place: Path, *words: str, send: bytes = b"", most: int = 0) -> Path:
-        """Run git in ``place``, and return the file with what it prints.
+    async def _run_git(self, place: Path, *words: str, send: bytes = b"", most: int = 0) -> Path:
+        """Run git in ``place``, and return the file that holds its output.
 
-        It has a session of its own, so that it has no terminal for questions and ends with its children. Each file that
-        it writes, such as a pack, is cut off after ``most`` bytes, by default the total.
+        Git runs in its own session, so that it has no terminal for prompts and ends together with its children. Each
+        file that it writes, such as a pack, is cut off after ``most`` bytes, by default the total limit.
 
         Raises:
-            Unreachable: it failed, or took too long.
+            RepositoryUnreachable: Git failed, or took too long.
         """
-        options = [word for setting in _CONFIG for word in ("-c", setting)]
+        options = [word for setting in _GIT_CONFIG_OVERRIDES for word in ("-c", setting)]
         variables = {**self._environment, "GIT_CEILING_DIRECTORIES": str(place.resolve().parent)}
         limits = (most or self.bounds.total_bytes,) * 2
-        asked, printed, said = (place / f"{words[0]}.{stream}" for stream in ("in", "out", "err"))
-        asked.write_bytes(send)
-        with asked.open("rb") as stdin, printed.open("wb") as stdout, said.open("wb") as stderr:
+        input_file, output_file, error_file = (place / f"{words[0]}.{stream}" for stream in ("in", "out", "err"))
+        input_file.write_bytes(send)
+        with input_file.open("rb") as stdin, output_file.open("wb") as stdout, error_file.open("wb") as stderr:
             try:
                 process = await ChildProcess(
                     ("git", *options, *words),
@@ -158,61 +176,68 @@ class Git:
                     before_exec=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, limits),
                 ).start()
             except FileNotFoundError:
-                raise Unreachable("the program git is not installed") from None
+                raise RepositoryUnreachable("the program git is not installed") from None
         ended = asyncio.ensure_future(process.wait())
         try:
-            if not await done_by(self._clock, self._clock.monotonic() + self.bounds.seconds, ended):
-                raise Unreachable(f"git {words[0]} took longer than {self.bounds.seconds:g} s")
+            if not await wait_until_deadline(self._clock, self._clock.monotonic() + self.bounds.seconds, ended):
+                raise RepositoryUnreachable(f"git {words[0]} took longer than {self.bounds.seconds:g} s")
         finally:
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
             await ended
         if process.returncode not in (0, -signal.SIGXFSZ):
-            raise Unreachable(f"git {words[0]}: {_complaint(said) or f'ended with {process.returncode}'}")
-        return printed
+            raise RepositoryUnreachable(
+                f"git {words[0]}: {_read_git_errors(error_file) or f'ended with {process.returncode}'}"
+            )
+        return output_file
 
 
-class _Leaf(NamedTuple):
+class _ListedTreeEntry(NamedTuple):
     path: bytes
     kind: str
     object: bytes
 
 
-def _complaint(said: Path) -> str:
-    """The last error messages of git itself. Text from the server is left out."""
+def _read_git_errors(said: Path) -> str:
+    """Read git's own last error messages. Text from the server is left out."""
     lines = said.read_text("ascii", "replace").splitlines()
     complaints = [line for line in lines if line.startswith(("fatal:", "error:"))]
     return "".join(c if " " <= c <= "~" else "?" for c in "; ".join(complaints[-2:])[:500])
 
 
-def _leaves(listed: bytes, bounds: Bounds) -> list[_Leaf]:
-    """The entries in the output of ``ls-tree -r -z -l``: ``<mode> <type> <object> <size>\\t<path>``."""
-    found: list[_Leaf] = []
+def _parse_tree_listing(listed: bytes, bounds: RepositoryLimits) -> list[_ListedTreeEntry]:
+    """Parse the output of ``ls-tree -r -z -l``, and check it against the limits.
+
+    Each entry has a mode, a type, an object and a size, and then a tab and the path.
+    """
+    found: list[_ListedTreeEntry] = []
     total = 0
     *lines, rest = listed.split(b"\0")
     if len(lines) > bounds.documents:
-        raise Unfit(f"the tree has more than {bounds.documents} documents")
+        raise UnacceptableContent(f"the tree has more than {bounds.documents} documents")
     if rest:
-        raise Unfit(f"the names in the tree have more than {len(listed)} bytes")
+        raise UnacceptableContent(f"the names in the tree have more than {len(listed)} bytes")
     for line in lines:
         head, _, path = line.partition(b"\t")
         mode, _, name, size = head.split()
-        kind = _KINDS.get(mode)
+        kind = _KINDS_BY_GIT_MODE.get(mode)
         if kind is None:
-            raise Unfit(f"the tree has an entry of mode {mode.decode('ascii', 'replace')}")
+            raise UnacceptableContent(f"the tree has an entry of mode {mode.decode('ascii', 'replace')}")
         count = int(size) if size.isdigit() else 0  # a submodule has none
-        found.append(_Leaf(path, kind, name))
+        found.append(_ListedTreeEntry(path, kind, name))
         total += count
         if count > bounds.document_bytes:
-            raise Unfit(f"the tree has a document of {count} bytes; at most {bounds.document_bytes} are allowed")
+            raise UnacceptableContent(
+                f"the tree has a document of {count} bytes; at most {bounds.document_bytes} are allowed"
+            )
         if total > bounds.total_bytes:
-            raise Unfit(f"the tree has more than {bounds.total_bytes} bytes")
+            raise UnacceptableContent(f"the tree has more than {bounds.total_bytes} bytes")
     return found
 
 
-def _document(objects: BinaryIO, name: bytes) -> bytes:
-    """The next object in the output of ``cat-file --batch``."""
+def _read_next_blob(objects: BinaryIO, name: bytes) -> bytes:
+    """Read the next object from the output of ``cat-file --batch``."""
     head = objects.readline().split()
     if head[:2] != [name, b"blob"]:
-        raise Unreachable(f"git cat-file: no object {name.decode('ascii', 'replace')}")
+        raise RepositoryUnreachable(f"git cat-file: no object {name.decode('ascii', 'replace')}")
     return objects.read(int(head[2]) + 1)[:-1]

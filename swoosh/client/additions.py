@@ -1,9 +1,9 @@
-"""Finds what a request to a SWOOSH cluster lacks, and adds it. No I/O.
+"""Adds a missing idempotency key, HLC and window to a request to a SWOOSH cluster. It does no I/O.
 
-An idempotency key makes a write safe to repeat; an HLC and a window give its place in time (Brief §13). On WHOOSH's
-routes they travel as headers. In a proposal they are members of the body, and headers may only repeat them, so they are
-added to the body. Values that the caller set and signed bodies are never changed. A body that is not strict JSON is
-left as it is: the node will say what is wrong with it.
+An idempotency key makes a write safe to repeat, and an HLC and a window place it in time (Brief §13). On WHOOSH's
+routes they are sent as headers. In a proposal they are fields of the body, which headers may only repeat, so they are
+added to the body. Values that the caller has set and signed bodies are never changed. A body that is not strict JSON is
+left as it is, and the node will report what is wrong with it.
 """
 
 from __future__ import annotations
@@ -15,100 +15,114 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import canonical
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.hashing import GENESIS, digest_hex
-from swoosh.proposal import HEADERS
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.hashing import GENESIS_STATE_HASH, compute_hex_digest
+from swoosh.proposal import FIELD_HEADERS
 
-KEY_PREFIX = "shim:"
-_UNTOUCHABLE = ("X-HMMM-Signature", "Content-Encoding")
-_NDJSON = "application/x-ndjson"
-_RENEWED = frozenset({"hlc", "window_id"})
+SHIM_KEY_PREFIX = "shim:"
+_HEADERS_FORBIDDING_BODY_EDITS = ("X-HMMM-Signature", "Content-Encoding")
+_NDJSON_CONTENT_TYPE = "application/x-ndjson"
+_FIELDS_RENEWED_ON_RETRY = frozenset({"hlc", "window_id"})
 
-Source = Callable[[str], str]
-"""Returns a new value for a member at each call; empty if there is nothing to add."""
+FieldValueSource = Callable[[str], str]
+"""Returns a new value for the named field at each call, or an empty string if there is nothing to add."""
 
 
 class Place(Enum):
-    """Where a route expects the added values."""
+    """Says where a route expects the added values: in headers, in the body, or nowhere."""
 
     HEADERS = auto()
-    """WHOOSH's routes. If no key is sent, the node makes one from method, path, caller, body and generation."""
+    """WHOOSH's routes expect headers.
+
+    If no key is sent, the node derives one from method, path, caller, body and generation.
+    """
     BODY = auto()
-    """Proposals."""
+    """The routes for proposals expect the values in the body."""
     NOWHERE = auto()
-    """All other routes need nothing added: signed facts, orders and commands, messages, reads."""
+    """All other routes need nothing added. They serve signed facts, orders, commands, messages and reads."""
 
 
-class Call(NamedTuple):
-    """One request as its caller made it. ``path`` without the query; ``headers`` in any case."""
+class OriginalRequest(NamedTuple):
+    """Holds one request as its caller made it. ``path`` has no query, and the names in ``headers`` may be in any
+    case.
+    """
 
     path: str
     headers: Mapping[str, str]
     body: bytes
 
 
-class Amended(NamedTuple):
-    """What one attempt sends: additional headers, the body, and the members that were added."""
+class AmendedRequest(NamedTuple):
+    """Holds the additional headers and the body that one attempt sends. ``own`` has the fields that the shim
+    generated.
+    """
 
     headers: dict[str, str]
     body: bytes
     own: dict[str, str]
 
 
-def place_of(path: str) -> Place:
-    """Where a POST to this path expects the added values."""
+def locate_added_fields(path: str) -> Place:
+    """Return where a POST to this path expects the added values."""
     if path in ("/transition", "/transitions"):
         return Place.BODY
     return Place.HEADERS if path.startswith(("/api/v1/", "/webhooks/")) else Place.NOWHERE
 
 
-def amend(call: Call, source: Source) -> Amended:
-    """The call with its missing values added, as far as ``source`` provides them."""
-    said = _said(call.headers)
-    match place_of(call.path):
+def amend_request(call: OriginalRequest, source: FieldValueSource) -> AmendedRequest:
+    """Add the missing values to a request, as far as ``source`` provides them."""
+    header_fields = _read_header_fields(call.headers)
+    match locate_added_fields(call.path):
         case Place.HEADERS:
-            own = {member: text for member in HEADERS if member not in said and (text := source(member))}
-            return Amended({HEADERS[member][0]: text for member, text in own.items()}, call.body, own)
-        case Place.BODY if not any(_header(call.headers, name) for name in _UNTOUCHABLE):
+            own = {member: text for member in FIELD_HEADERS if member not in header_fields and (text := source(member))}
+            return AmendedRequest({FIELD_HEADERS[member][0]: text for member, text in own.items()}, call.body, own)
+        case Place.BODY if not any(_get_header(call.headers, name) for name in _HEADERS_FORBIDDING_BODY_EDITS):
             if call.path == "/transitions":
-                return Amended({}, _batch(call, source), {})
-            return _single(call.body, said, source)
+                return AmendedRequest({}, _amend_batch(call, source), {})
+            return _amend_proposal(call.body, header_fields, source)
         case _:
-            return Amended({}, call.body, {})
+            return AmendedRequest({}, call.body, {})
 
 
-def key_of(proposal: Mapping[str, Any], call: str = "") -> str:
-    """The key of a proposal that has none: a hash of all its members except HLC and window.
+def derive_idempotency_key(proposal: Mapping[str, Any], call: str = "") -> str:
+    """Derive an idempotency key for a proposal that has none, by hashing all its fields except the HLC and the window.
 
-    A proposal that names the state it was decided on is always the same operation, sent again to any node, because no
-    state occurs twice. One decided on ``genesis`` may be meant anew each time, so its key depends on the ``call``.
-    But a project is created only once.
+    A proposal that names the state it was decided on is always the same operation, whichever node it is sent to,
+    because no state occurs twice. A proposal decided on ``genesis`` may be a new operation each time, so its key also
+    depends on ``call``. The exception is the creation of a project, which happens only once.
     """
-    said = {name: value for name, value in proposal.items() if name not in _RENEWED and name != "idem_key"}
-    if proposal.get("current_state_hash") == GENESIS and proposal.get("transition") != "PROJECT_CREATED":
-        said["idem_key"] = call
-    return KEY_PREFIX + digest_hex("shim", canonical.encode(said))
+    hashed_fields = {
+        name: value for name, value in proposal.items() if name not in _FIELDS_RENEWED_ON_RETRY and name != "idem_key"
+    }
+    if proposal.get("current_state_hash") == GENESIS_STATE_HASH and proposal.get("transition") != "PROJECT_CREATED":
+        hashed_fields["idem_key"] = call
+    return SHIM_KEY_PREFIX + compute_hex_digest("shim", canonical.encode(hashed_fields))
 
 
-def _said(headers: Mapping[str, str]) -> dict[str, str]:
-    """{member: its value from a header}."""
-    said = {}
-    for member, names in HEADERS.items():
-        if text := next(filter(None, (_header(headers, name) for name in names)), ""):
-            said[member] = text
-    return said
+def _read_header_fields(headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of the proposal fields that the headers carry, by field name."""
+    fields = {}
+    for member, names in FIELD_HEADERS.items():
+        if text := next(filter(None, (_get_header(headers, name) for name in names)), ""):
+            fields[member] = text
+    return fields
 
 
-def _header(headers: Mapping[str, str], name: str) -> str:
+def _get_header(headers: Mapping[str, str], name: str) -> str:
     return next((text for each, text in headers.items() if each.lower() == name.lower()), "")
 
 
 # --- proposals --------------------------------------------------------------------------------------------------------
 
 
-def _single(body: bytes, said: Mapping[str, str], source: Source, position: int = 0) -> Amended:
-    """An unsigned proposal with its missing members added: from a header if there is one, else from ``source``."""
-    unchanged = Amended({}, body, {})
+def _amend_proposal(
+    body: bytes, said: Mapping[str, str], source: FieldValueSource, position: int = 0
+) -> AmendedRequest:
+    """Add the missing fields to an unsigned proposal.
+
+    Take each from its header if there is one, and otherwise from ``source``.
+    """
+    unchanged = AmendedRequest({}, body, {})
     try:
         document = canonical.parse(body)
     except Malformed:
@@ -116,29 +130,33 @@ def _single(body: bytes, said: Mapping[str, str], source: Source, position: int 
     if not isinstance(document, dict) or document.get("signature") is not None:
         return unchanged
     added, own = {}, {}
-    for member in HEADERS:
+    for member in FIELD_HEADERS:
         if document.get(member) not in (None, ""):
             continue
         if member in said:
             added[member] = said[member]
-        elif text := key_of(document, f"{source(member)}/{position}") if member == "idem_key" else source(member):
+        elif (
+            text := derive_idempotency_key(document, f"{source(member)}/{position}")
+            if member == "idem_key"
+            else source(member)
+        ):
             added[member] = own[member] = text
-    return Amended({}, canonical.encode({**document, **added}), own) if added else unchanged
+    return AmendedRequest({}, canonical.encode({**document, **added}), own) if added else unchanged
 
 
-def _batch(call: Call, source: Source) -> bytes:
-    """Amends each unsigned proposal of an array or of lines separately. Headers do not apply to a batch."""
-    lines = _header(call.headers, "Content-Type").partition(";")[0].strip().lower() == _NDJSON
+def _amend_batch(call: OriginalRequest, source: FieldValueSource) -> bytes:
+    """Amend each unsigned proposal of a JSON array or of NDJSON lines separately. Headers do not apply to a batch."""
+    lines = _get_header(call.headers, "Content-Type").partition(";")[0].strip().lower() == _NDJSON_CONTENT_TYPE
     if lines:
         members = call.body.splitlines()
     elif call.body.lstrip()[:1] == b"[":
         try:
             members = [bytes(each) for each in msgspec.json.decode(call.body, type=list[msgspec.Raw])]
-        except UNREADABLE:
+        except DECODE_OR_DEPTH_ERRORS:
             return call.body
     else:
         return call.body
-    filled = [_single(member, {}, source, position).body for position, member in enumerate(members)]
+    filled = [_amend_proposal(member, {}, source, position).body for position, member in enumerate(members)]
     if filled == members:
         return call.body
     return b"\n".join(filled) + b"\n" if lines else b"[" + b",".join(filled) + b"]"

@@ -1,7 +1,7 @@
-"""The answers of a cluster, as values.
+"""Defines the types of a cluster's responses, and parses them.
 
-Unknown members in the JSON are ignored, because a newer server may add some. A missing member is an error: the answer
-does not come from a SWOOSH node. A refusal is a value; only a read that cannot be answered raises.
+Unknown JSON fields are ignored, because a newer server may add some. A missing field is an error, since such a response
+does not come from a SWOOSH node. A refusal is returned as a value, and only a failed read raises an exception.
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from swoosh.client.transport import Reply
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.hashing import PREFIX, hash_of_entries
-from swoosh.outcome import Change, GuardOutcome
+from swoosh.client.transport import HttpReply
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.hashing import HASH_PREFIX, hash_entries
+from swoosh.outcome import FieldChange, GuardOutcome
 
 T = TypeVar("T")
-_REDIRECTION = 300
-_UNAVAILABLE = 503
+_FIRST_REDIRECT_STATUS = 300
+_UNAVAILABLE_STATUS = 503
 
 
 class ClientError(Exception):
-    """Base class of the SDK's exceptions."""
+    """Serves as the base class of the SDK's exceptions."""
 
 
 class Invalid(ClientError, Malformed, ValueError):
@@ -31,8 +31,11 @@ class Invalid(ClientError, Malformed, ValueError):
 
 
 class Unavailable(ClientError):
-    """No node answered a read in time. The text says how the attempts failed. The last answer, if there was one, asked
-    for a pause of ``retry_after`` seconds."""
+    """No node responded to a read in time.
+
+    The message says how the attempts failed. The last response, if there was one, asked for a pause of ``retry_after``
+    seconds.
+    """
 
     def __init__(self, *reason: str, retry_after: float = 0.0) -> None:
         super().__init__(*reason)
@@ -49,9 +52,12 @@ class Rejected(ClientError):
 
 
 class Accepted(msgspec.Struct, frozen=True):
-    """Committed and applied. If ``duplicate`` is set, it was applied earlier, and these are the hashes of that time.
+    """Reports that a proposal was committed and applied.
 
-    For a dry run: it would have been applied on ``state_pre_hash``, and ``changes`` lists the fields it would change.
+    If ``duplicate`` is set, it was applied earlier, and the hashes are from that time.
+
+    For a dry run, it would have been applied to ``state_pre_hash``, and ``changes`` lists the fields that it would
+    change.
     """
 
     project: str
@@ -66,16 +72,16 @@ class Accepted(msgspec.Struct, frozen=True):
     quarantined: bool = False
     idem_key: str = ""
     seq: int = 0
-    """Its position in the project's chain, counted from 1."""
-    changes: tuple[Change, ...] = ()
+    """Gives the record's position in the project's hash chain, counted from 1."""
+    changes: tuple[FieldChange, ...] = ()
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """Not applied. ``state_hash`` is HEAD, if a state was read.
+    """Reports that a proposal was not applied. ``state_hash`` is HEAD, if a state was read.
 
     This attempt will not be applied later, with one exception: a proxy delivers a copy of the request later, HEAD has
-    not moved, and the refusal was about a time or a fact (HLC_SKEW, GUARD_REJECTED). The copy is then judged when it
-    arrives. ``code`` is one of swoosh.outcome.Code, or ``HTTP_<status>`` if a proxy answered.
+    not moved, and the refusal was about a time or a fact (HLC_SKEW, GUARD_REJECTED). The copy is then evaluated when it
+    arrives. ``code`` is one of swoosh.outcome.Code, or ``HTTP_<status>`` if a proxy responded.
     """
 
     code: str
@@ -89,11 +95,17 @@ class Refused(msgspec.Struct, frozen=True):
     help: str = ""
     idem_key: str = ""
     findings: tuple[dict[str, str], ...] = ()
-    """What policy found in the request: rule, severity, location and hash of each value."""
+    """Lists the policy's findings in the request, each with its rule, severity, location and the hash of the value."""
     part_hash: str = ""
-    """With STALE_STATE: the hash of the part that the transition concerns. It may be ``decided_on`` of the next one."""
+    """With STALE_STATE, this is the hash of the part that the transition affects.
+
+    The next proposal may use it as ``decided_on``.
+    """
     opens_in_ms: int | None = None
-    """If the transition's window is closed: when it opens. That is exact for tides, and an estimate for beats."""
+    """If the transition's window is closed, this says when it opens.
+
+    The time is exact for tides, and an estimate for beats.
+    """
 
     def __str__(self) -> str:
         by = f" by {self.failing_guard}" if self.failing_guard else ""
@@ -108,7 +120,7 @@ class Unknown(msgspec.Struct, frozen=True):
 
 
 class FactAccepted(msgspec.Struct, frozen=True):
-    """The fact is the newest of its kind and subject. Guards cite it by ``digest``."""
+    """Reports that the fact was stored as the newest of its kind and subject. Guards cite it by ``digest``."""
 
     kind: str
     subject: str
@@ -119,25 +131,27 @@ class FactAccepted(msgspec.Struct, frozen=True):
 Outcome = Accepted | Refused | Unknown
 
 
-class Health(msgspec.Struct, frozen=True):
-    """What a client needs of ``GET /health``."""
+class HealthResponse(msgspec.Struct, frozen=True):
+    """Holds the part of the response to ``GET /health`` that a client needs."""
 
     cluster_id: str
 
 
-class Records(msgspec.Struct, frozen=True):
-    """A page of ``GET /wal``. ``next`` is the sequence number after it, None if there is nothing more."""
+class WalPage(msgspec.Struct, frozen=True):
+    """Holds one page of ``GET /wal``. ``next`` is the sequence number after it, or None if there are no more
+    records.
+    """
 
     records: list[dict[str, Any]]
     next: int | None
 
 
-class _Outcomes(msgspec.Struct, frozen=True):
+class _BatchResponse(msgspec.Struct, frozen=True):
     outcomes: list[dict[str, Any]]
 
 
 class State(msgspec.Struct, frozen=True):
-    """An answer to ``GET /state``. ``projection`` maps region names to their documents."""
+    """Holds the response to ``GET /state``. ``projection`` maps the names of regions to their documents."""
 
     state_hash: str
     hlc_last: str
@@ -149,32 +163,36 @@ class State(msgspec.Struct, frozen=True):
     region_hashes: dict[str, str] = {}
 
     def hash_of(self, region: str, collection: str = "", *names: str) -> str:
-        """The hash of a region, or of entries such as tasks, as ``decided_on`` takes it: a step that concerns them then
-        holds until they change.
+        """Return the hash of a region, or of entries such as tasks, for use as ``decided_on``.
+
+        A proposal that affects only them then stays valid until they change.
 
         Raises:
-            Invalid: it was not read, or the project has never used this region, so it has no hash.
+            Invalid: the region was not read, or the project has never used it, so it has no hash.
         """
         try:
             if not collection:
-                return PREFIX + self.region_hashes[region]
+                return HASH_PREFIX + self.region_hashes[region]
             entries = self.projection[region][collection]
         except KeyError as error:
             raise Invalid(
                 f"this state has no {error}: name what was read and is in use, or propose without decided_on"
             ) from None
-        return hash_of_entries({name: entries.get(name) for name in names})
+        return hash_entries({name: entries.get(name) for name in names})
 
 
-class Stamped(msgspec.Struct, frozen=True):
-    """Base of answers that tell the HLC of the project's last step."""
+class ResponseWithHlc(msgspec.Struct, frozen=True):
+    """Serves as the base class of responses that include the HLC of the project's last transition."""
 
     hlc_last: str
 
 
 class Opening(msgspec.Struct, frozen=True):
-    """One time class of a project: whether it is open, the window a proposal has to name (None: the caller chooses),
-    and in how many milliseconds it opens (None: not known)."""
+    """Says whether the window of one time class is open in a project.
+
+    ``window_id`` is the window that a proposal must name, or None if the caller chooses. ``opens_in_ms`` is the time
+    until it opens, or None if that is unknown.
+    """
 
     open: bool
     reason: str
@@ -183,60 +201,66 @@ class Opening(msgspec.Struct, frozen=True):
 
 
 class Windows(msgspec.Struct, frozen=True):
-    """An answer to ``GET /windows``. ``classes`` has ``plan``, ``work``, ``review`` and ``reverb``."""
+    """Holds the response to ``GET /windows``. ``classes`` has ``plan``, ``work``, ``review`` and ``reverb``."""
 
     classes: dict[str, Opening]
     active_window_id: str
     window_id: str | None = None
 
 
-def result_path(key: str, project: str) -> str:
-    """The address at which ``GET`` returns what was applied under a key. Keys of dots go into the query, because HTTP
-    clients and proxies remove ``.`` and ``..`` from paths.
+def build_result_path(key: str, project: str) -> str:
+    """Build the URL path at which ``GET`` returns the result recorded under an idempotency key.
+
+    A key that consists only of dots goes into the query, because HTTP clients and proxies remove ``.`` and ``..`` from
+    paths.
     """
     if key.strip("."):
         return f"/transitions/{quote(key, safe='')}?{urlencode({'project': project})}"
     return f"/transitions?{urlencode({'idem_key': key, 'project': project})}"
 
 
-def outcome(reply: Reply, name: str, kind: type[T]) -> T | Refused:
-    """What a proposal or a fact came to; ``name`` is its key. ``kind`` is the form of a success.
+def parse_outcome(reply: HttpReply, name: str, kind: type[T]) -> T | Refused:
+    """Parse the response to a proposal or a fact. ``name`` is its key, and ``kind`` is the type of a successful result.
 
     Raises:
-        ClientError: a success that is not in the form of a node's.
+        ClientError: a successful response does not have the format that a node sends.
     """
-    return _decode(reply.body, kind) if reply.status < _REDIRECTION else _refusal(reply, name)
+    return (
+        _decode_response_body(reply.body, kind)
+        if reply.status < _FIRST_REDIRECT_STATUS
+        else _parse_refusal(reply, name)
+    )
 
 
-def outcomes(reply: Reply, idem_keys: Sequence[str]) -> list[Outcome]:
-    """The outcomes of ``POST /transitions``, one per key.
+def parse_batch_outcomes(reply: HttpReply, idem_keys: Sequence[str]) -> list[Outcome]:
+    """Parse the response to ``POST /transitions`` into one outcome per key.
 
     Raises:
-        ClientError: a success that is not in the form of a node's.
+        ClientError: a successful response does not have the format that a node sends.
     """
-    if reply.status >= _REDIRECTION:
-        return [_refusal(reply, key) for key in idem_keys]
-    documents = _decode(reply.body, _Outcomes).outcomes
+    if reply.status >= _FIRST_REDIRECT_STATUS:
+        return [_parse_refusal(reply, key) for key in idem_keys]
+    documents = _decode_response_body(reply.body, _BatchResponse).outcomes
     if len(documents) != len(idem_keys):
         raise ClientError(f"{len(documents)} outcomes for {len(idem_keys)} proposals")
-    return [_item(document, key) for document, key in zip(documents, idem_keys, strict=True)]
+    return [_parse_batch_item(document, key) for document, key in zip(documents, idem_keys, strict=True)]
 
 
-def read(reply: Reply, kind: type[T]) -> T:
-    """The answer to a read.
+def parse_read_response(reply: HttpReply, kind: type[T]) -> T:
+    """Parse the response to a read request as ``kind``.
 
     Raises:
-        Rejected: it is a refusal.
-        ClientError: it is not in the form of a node's.
+        Rejected: the response is a refusal.
+        ClientError: it does not have the format that a node sends.
     """
-    if reply.status >= _REDIRECTION:
-        refused = _refusal(reply, "")
+    if reply.status >= _FIRST_REDIRECT_STATUS:
+        refused = _parse_refusal(reply, "")
         raise Rejected(refused.code, refused.reasons)
-    return _decode(reply.body, kind)
+    return _decode_response_body(reply.body, kind)
 
 
-def _item(document: dict[str, Any], idem_key: str) -> Outcome:
-    if document.get("status") == _UNAVAILABLE and document.get("admitted") is not False:
+def _parse_batch_item(document: dict[str, Any], idem_key: str) -> Outcome:
+    if document.get("status") == _UNAVAILABLE_STATUS and document.get("admitted") is not False:
         return Unknown(idem_key, str(document.get("error", "")))
     try:
         if document.get("success"):
@@ -246,11 +270,11 @@ def _item(document: dict[str, Any], idem_key: str) -> Outcome:
         raise ClientError(f"not an answer of a SWOOSH node: {error}") from None
 
 
-def _refusal(reply: Reply, idem_key: str) -> Refused:
-    """The refusal in an error answer, from a node or a proxy."""
+def _parse_refusal(reply: HttpReply, idem_key: str) -> Refused:
+    """Parse the refusal in an error response from a node or a proxy."""
     try:
         found = msgspec.json.decode(reply.body, type=Refused)
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         text = reply.body[:200].decode("utf-8", "replace").strip()
         if "location" in reply.headers:
             text = f"it was redirected to {reply.headers['location']}; give the client the address of that server"
@@ -258,8 +282,8 @@ def _refusal(reply: Reply, idem_key: str) -> Refused:
     return msgspec.structs.replace(found, idem_key=idem_key)
 
 
-def _decode(body: bytes, kind: type[T]) -> T:
+def _decode_response_body(body: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(body, type=kind)
-    except UNREADABLE as error:
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise ClientError(f"not an answer of a SWOOSH node: {error}: {body[:120]!r}") from None

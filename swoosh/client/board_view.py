@@ -1,7 +1,7 @@
-"""A client's copy of a board. Each read asks a node what has changed since the copy's version, and applies that.
+"""Keeps a client's copy of a board. Each read asks a node for the changes since the copy's version, and applies them.
 
 So a read is linearizable like any other, and a missed event does no harm. A version is the hash of the region Tasks,
-which means the same on every node. A node that does not know it sends the whole board.
+which is the same on every node. A node that does not know the version sends the whole board.
 """
 
 from __future__ import annotations
@@ -13,14 +13,16 @@ from typing import NamedTuple
 import msgspec
 
 from swoosh.board_council import BoardCouncil
-from swoosh.client.answers import ClientError, Rejected, Stamped
+from swoosh.client.answers import ClientError, Rejected, ResponseWithHlc
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
 from swoosh.outcome import Code
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules
 
-READS_UNTIL_RETRY = 50
-"""After a node has lacked ``GET /board``, so many reads use ``GET /state``. By then it may have been upgraded."""
+READS_BEFORE_BOARD_ROUTE_RETRY = 50
+"""If a node lacks ``GET /board``, this many reads use ``GET /state`` instead. By then the node may have been
+upgraded.
+"""
 
 
 class BoardVersion(NamedTuple):
@@ -35,8 +37,11 @@ class BoardVersion(NamedTuple):
     council: BoardCouncil | None = None
 
 
-class _Changes(Stamped, frozen=True):
-    """An answer to ``GET /board``. A task that is None is gone; a queue or usage that is None is unchanged."""
+class _BoardChanges(ResponseWithHlc, frozen=True):
+    """Holds the response to ``GET /board``.
+
+    A task that is None was deleted, and a queue or usage that is None is unchanged.
+    """
 
     version: str
     whole: bool
@@ -48,17 +53,17 @@ class _Changes(Stamped, frozen=True):
     council: BoardCouncil | None = None
 
 
-_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue(), ProjectUsage(), {})
+_EMPTY_BOARD = BoardVersion("", TaskRules(), IndexedTasks.from_tasks({}), MergeQueue(), ProjectUsage(), {})
 
 
-class BoardView:
-    """What is known of one project's board. ``Board`` objects with different keys may share it.
+class BoardCache:
+    """Caches the latest known version of one project's board. ``Board`` objects with different keys may share it.
 
-    It makes one request at a time. All who ask while a request is under way share the next one.
+    It makes one request at a time. All callers that arrive while a request is in flight share the next one.
     """
 
     def __init__(self) -> None:
-        self._latest = _EMPTY
+        self._latest = _EMPTY_BOARD
         self._request: asyncio.Future[ClientError | None] | None = None
         """The request that is under way. Its result is the error with which it has ended, if any."""
         self._begun = self._answered = 0
@@ -66,28 +71,28 @@ class BoardView:
         self._reads_without_route = 0
 
     async def read(self, client: Client, project: str) -> BoardVersion:
-        """The board, with all steps that were accepted before this call.
+        """Return the board, including all transitions that were accepted before this call.
 
         Raises:
             Rejected: there is no such project.
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
         first_useful = self._begun + 1
         while self._answered < first_useful:
             if self._request is None:
-                await self._ask(client, project)
+                await self._refresh_board(client, project)
                 continue
             is_useful, error = self._begun >= first_useful, await asyncio.shield(self._request)
             if error is not None and is_useful:
                 raise error
         return self._latest
 
-    async def _ask(self, client: Client, project: str) -> None:
+    async def _refresh_board(self, client: Client, project: str) -> None:
         request = self._request = asyncio.get_running_loop().create_future()
         self._begun += 1
         failure = None
         try:
-            self._latest = _applied(self._latest, await self._changes(client, project))
+            self._latest = _apply_board_changes(self._latest, await self._fetch_changes(client, project))
             self._answered = self._begun
         except ClientError as error:
             failure = error
@@ -96,20 +101,24 @@ class BoardView:
             self._request = None
             request.set_result(failure)
 
-    async def _changes(self, client: Client, project: str) -> _Changes:
+    async def _fetch_changes(self, client: Client, project: str) -> _BoardChanges:
         if not self._reads_without_route:
             try:
-                return await client._read(_Changes, "/board", {"project": project, "since": self._latest.version})
+                return await client._read_and_observe_hlc(
+                    _BoardChanges, "/board", {"project": project, "since": self._latest.version}
+                )
             except Rejected as error:
                 if error.code == Code.UNKNOWN_PROJECT:
                     raise
-        changes = await _whole_state(client, project)  # if the refusal had another reason, this raises it again
-        self._reads_without_route = (self._reads_without_route or READS_UNTIL_RETRY + 1) - 1
+        changes = await _fetch_board_from_state(
+            client, project
+        )  # if the refusal had another reason, this raises it again
+        self._reads_without_route = (self._reads_without_route or READS_BEFORE_BOARD_ROUTE_RETRY + 1) - 1
         return changes
 
 
-async def _whole_state(client: Client, project: str) -> _Changes:
-    """The board from a node of an earlier release."""
+async def _fetch_board_from_state(client: Client, project: str) -> _BoardChanges:
+    """Fetch the whole board through ``GET /state``, for nodes of earlier releases."""
     state = await client.state(project, projection=["Tasks"])
     if state is None:
         raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
@@ -117,28 +126,28 @@ async def _whole_state(client: Client, project: str) -> _Changes:
     members = {"rules": region["Rules"], "tasks": region["Entries"]}
     members |= {"queue": region.get("Queue"), "usage": region.get("Usage"), "pools": region.get("Pools", {})}
     about = {"hlc_last": state.hlc_last, "version": state.region_hashes.get("Tasks", ""), "whole": True}
-    return msgspec.convert(about | members, _Changes)
+    return msgspec.convert(about | members, _BoardChanges)
 
 
-def _applied(known: BoardVersion, changes: _Changes) -> BoardVersion:
-    base = _EMPTY if changes.whole else known
-    tasks = _with_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
+def _apply_board_changes(known: BoardVersion, changes: _BoardChanges) -> BoardVersion:
+    base = _EMPTY_BOARD if changes.whole else known
+    tasks = _apply_task_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
     queue, usage = changes.queue or base.queue, changes.usage or base.usage
     return BoardVersion(changes.version, changes.rules, tasks, queue, usage, changes.pools, changes.council)
 
 
-def _with_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:
-    changed = in_order_of_addition(changes)
+def _apply_task_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:
+    changed = sort_by_task_number(changes)
     last = next(reversed(tasks.values())).number if tasks else -1
     keeps_order = all(
         task.number == tasks[name].number if name in tasks else task.number > last for name, task in changed.items()
     )
     if keeps_order and len(changed) == len(changes):
         return tasks.with_changes(changed)
-    return IndexedTasks.of(in_order_of_addition({**tasks, **changes}))
+    return IndexedTasks.from_tasks(sort_by_task_number({**tasks, **changes}))
 
 
-def in_order_of_addition(tasks: Mapping[str, BoardTask | None]) -> dict[str, BoardTask]:
-    """The tasks that exist, sorted by their numbers."""
+def sort_by_task_number(tasks: Mapping[str, BoardTask | None]) -> dict[str, BoardTask]:
+    """Sort the tasks by their numbers, and leave out those that are None."""
     existing = ((name, task) for name, task in tasks.items() if task is not None)
     return dict(sorted(existing, key=lambda item: item[1].number))

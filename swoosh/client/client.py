@@ -30,46 +30,49 @@ from urllib.parse import urlencode, urlsplit
 from swoosh import canonical
 from swoosh.client import answers, retry
 from swoosh.client.answers import Accepted, FactAccepted, Invalid, Outcome, Refused, State, Unknown, Windows
-from swoosh.client.retry import Fate, Pauses, Policy
+from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.signing import Key
-from swoosh.client.stamps import Stamps
+from swoosh.client.stamps import HlcGenerator
 from swoosh.client.transport import (
-    Clock,
-    Declined,
-    Entropy,
+    ClientClock,
+    ClientEntropy,
+    HttpReply,
     HttpTransport,
-    Lost,
-    NotSent,
-    Reply,
-    SystemClock,
-    SystemEntropy,
+    RequestNotSent,
+    ResponseLost,
+    StreamRefused,
+    SystemClientClock,
+    SystemClientEntropy,
     Transport,
 )
 from swoosh.errors import Malformed
-from swoosh.hashing import GENESIS
-from swoosh.outcome import CONDITIONS, SETTLING, Code
-from swoosh.proposal import DEFAULT_PROJECT, PREVIOUS, inputs_hash
+from swoosh.hashing import GENESIS_STATE_HASH
+from swoosh.outcome import CLUSTER_CONDITION_CODES, CONCLUSIVE_REFUSAL_CODES, Code
+from swoosh.proposal import DEFAULT_PROJECT, PREVIOUS_STATE_REF, inputs_hash
 
-T = TypeVar("T", bound=answers.Stamped)
+T = TypeVar("T", bound=answers.ResponseWithHlc)
 OnStale = Literal["refuse", "resubmit"]
-WATCH_IDLE_SECONDS = 60.0
-READY_SECONDS = 0.1
-AT_ONCE = "0.999999999999999"
-"""``watch`` after this event, which no project ever has, begins at once with the news that events may be missing. Who
-reads the state then, and after each event, misses nothing."""
-HEARTBEAT = "still here"
-"""The comment that a node sends on an idle stream."""
-_WAL_PAGE = 500
+WATCH_IDLE_TIMEOUT_SECONDS = 60.0
+READY_POLL_SECONDS = 0.1
+RESYNC_EVENT_ID = "0.999999999999999"
+"""No project ever has this event id.
+
+``watch`` after it begins immediately with a notice that events may be missing. A caller that reads the state then, and
+after each event, misses nothing.
+"""
+HEARTBEAT_COMMENT = "still here"
+"""A node sends this comment on an idle event stream."""
+_WAL_PAGE_SIZE = 500
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """A proposal before it gets a time stamp and a signature.
+    """Holds a proposal before it gets a time stamp and a signature.
 
-    ``decided_on`` is the state hash the caller's decision is based on; without it, the present state counts.
-    ``idem_key`` identifies the operation; without it, the client makes a new one. Pass your own to be able to propose
+    ``decided_on`` is the state hash on which the caller's decision is based; without it, the current state is used.
+    ``idem_key`` identifies the operation; without it, the client generates one. Pass your own to be able to propose
     again after ``Unknown``.
     """
 
@@ -83,37 +86,37 @@ class Draft:
 
 
 class Event(NamedTuple):
-    """One accepted transition, from ``watch``. ``id`` is ``index.seq``; pass it to ``watch`` to resume there.
+    """Reports one accepted transition from ``watch``. ``id`` is ``index.seq``; pass it to ``watch`` to resume there.
 
-    If events may be missing, one without ``id`` and ``transition`` comes first: read the state again.
+    If events may be missing, an event without ``id`` and ``transition`` comes first. Read the state again in that case.
     """
 
     id: str
     data: dict[str, Any]
-    """The record of it, as ``GET /wal`` returns it."""
+    """Holds the transition's record, as ``GET /wal`` returns it."""
 
     @property
     def transition(self) -> str:
-        """The name of the transition; empty if events may be missing."""
+        """Return the name of the transition, or an empty string if events may be missing."""
         return str(self.data.get("transition_name", ""))
 
     @property
     def project(self) -> str:
-        """The project that it changed."""
+        """Return the project that the transition changed."""
         return str(self.data.get("project", ""))
 
 
-class _Delivery(NamedTuple):
-    """The result of sending one request.
+class _SendResult(NamedTuple):
+    """Holds the result of sending one request, including its retries.
 
-    ``reply`` is None if time ran out: then ``last`` describes the last attempt, and ``heard`` is the last answer, if
+    ``reply`` is None after a timeout. ``last`` then describes the last attempt, and ``heard`` is the last response, if
     there was one. ``doubt`` means that an earlier attempt may have been applied.
     """
 
-    reply: Reply | None
+    reply: HttpReply | None
     doubt: bool
     last: str = ""
-    heard: Reply | None = None
+    heard: HttpReply | None = None
 
 
 class Client:
@@ -136,25 +139,27 @@ class Client:
         token: str | None = None,
         cluster_id: str | None = None,
         policy: Policy | None = None,
-        clock: Clock | None = None,
-        entropy: Entropy | None = None,
+        clock: ClientClock | None = None,
+        entropy: ClientEntropy | None = None,
         transport: Transport | None = None,
         ca_file: str | PathLike[str] | None = None,
     ) -> None:
-        self._endpoints = [base_url(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)]
+        self._endpoints = [
+            normalize_endpoint(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)
+        ]
         if not self._endpoints:
             raise Invalid("a client needs at least one endpoint")
         self._key = key
         self._cluster_id = cluster_id
         self._follows = cluster_id is None
         self._policy = policy or Policy()
-        self._clock = clock or SystemClock()
-        self._entropy = entropy or SystemEntropy()
+        self._clock = clock or SystemClientClock()
+        self._entropy = entropy or SystemClientEntropy()
         try:
             self._transport = transport or HttpTransport(bearer=token, ca_file=ca_file)
         except OSError as error:
             raise Invalid(f"ca_file {ca_file}: expected a file of PEM certificates ({error})") from None
-        self._stamps = Stamps(self._clock)
+        self._stamps = HlcGenerator(self._clock)
         self._left = ("", "")
         """The project that accepted this client's last proposal, and the HEAD after it."""
         self._on_state = set[str]()
@@ -175,12 +180,12 @@ class Client:
 
     @property
     def principal(self) -> str:
-        """The principal that signs."""
-        return self._signer().principal
+        """Return the principal of the signing key."""
+        return self._require_signing_key().principal
 
     def sign_statement(self, statement: bytes) -> str:
-        """The signature of a statement for a receipt; see ``swoosh.statements``. Nothing is sent."""
-        return self._signer().sign_statement(statement)
+        """Sign a statement for a receipt (see ``swoosh.statements``). Nothing is sent."""
+        return self._require_signing_key().sign_statement(statement)
 
     # --- proposals ----------------------------------------------------------------------------------------------------
 
@@ -208,39 +213,45 @@ class Client:
         Raises:
             Unavailable: no node could be asked for the cluster id; nothing was sent.
         """
-        draft = self._keyed(Draft(transition, inputs, project, window_id, evidence, idem_key, decided_on))
+        draft = self._ensure_idempotency_key(
+            Draft(transition, inputs, project, window_id, evidence, idem_key, decided_on)
+        )
         key = draft.idem_key or ""
-        deadline = self._deadline()
+        deadline = self._compute_deadline()
         in_turn = on_stale == "resubmit" and not dry_run
-        head, is_guess = decided_on or self._guess(project, transition), decided_on is None
+        head, is_guess = decided_on or self._guess_state_hash(project, transition), decided_on is None
         path = "/transition?dry_run=true" if dry_run else "/transition"
-        body, doubt, is_set_right, pauses = b"", False, False, Pauses(self._policy, 1, self._entropy)
+        body, may_be_applied, was_corrected, pauses = b"", False, False, RetryBackoff(self._policy, 1, self._entropy)
         while True:
             # While an attempt is in doubt, it is repeated as it was: once it is too old to be applied, it is settled.
-            body = body or await self._signed(draft, head, deadline)
-            delivery = await self._deliver(path, body, deadline, prefer=", turn" if in_turn else "")
-            doubt = not dry_run and (doubt or delivery.doubt)  # a dry run is never applied
+            body = body or await self._build_signed_proposal(draft, head, deadline)
+            delivery = await self._send_with_retries(path, body, deadline, prefer=", turn" if in_turn else "")
+            may_be_applied = not dry_run and (may_be_applied or delivery.doubt)  # a dry run is never applied
             if delivery.reply is None:
-                return _out_of_budget(key, delivery, doubt or delivery.doubt)
-            outcome = answers.outcome(delivery.reply, key, Accepted)
-            self._learn(outcome)
+                return _build_timeout_outcome(key, delivery, may_be_applied or delivery.doubt)
+            outcome = answers.parse_outcome(delivery.reply, key, Accepted)
+            self._observe_outcome(outcome)
             if isinstance(outcome, Accepted):
                 return outcome
-            doubt = doubt and outcome.code not in SETTLING
-            may = "resubmit" if is_guess else on_stale
-            overtaken = _may_resend(outcome, may) or (
-                is_set_right := await self._is_set_right(outcome, delivery.reply, deadline, again=is_set_right)
+            may_be_applied = may_be_applied and outcome.code not in CONCLUSIVE_REFUSAL_CODES
+            stale_action = "resubmit" if is_guess else on_stale
+            needs_new_signature = _may_resend(outcome, stale_action) or (
+                was_corrected := await self._correct_clock_or_cluster_id(
+                    outcome, delivery.reply, deadline, again=was_corrected
+                )
             )
-            if not doubt and not overtaken:
+            if not may_be_applied and not needs_new_signature:
                 return outcome
             if outcome.code == Code.STALE_STATE:
-                if head == GENESIS:
+                if head == GENESIS_STATE_HASH:
                     self._on_state.add(transition)
                 head, is_guess = outcome.part_hash or outcome.state_hash, False
-            body = body if doubt and not overtaken else b""
+            body = body if may_be_applied and not needs_new_signature else b""
             # A refusal that names the new HEAD must be used at once: after a pause, it would be out of date again.
-            if not await retry.pause(self._clock, 0.0 if overtaken else pauses.after(delivery.reply), deadline):
-                return Unknown(key, str(outcome)) if doubt else outcome
+            if not await retry.wait_before_retry(
+                self._clock, 0.0 if needs_new_signature else pauses.next_delay_seconds(delivery.reply), deadline
+            ):
+                return Unknown(key, str(outcome)) if may_be_applied else outcome
 
     async def batch(self, drafts: Sequence[Draft]) -> list[Outcome]:
         """Propose many transitions under one signature, in order, as one log entry; one outcome each.
@@ -251,32 +262,37 @@ class Client:
         Raises:
             Unavailable: as for ``propose``.
         """
-        deadline = self._deadline()
-        named = [self._keyed(draft) for draft in drafts]
-        keys = [draft.idem_key or "" for draft in named]
-        body = await self._signed_batch(named, deadline)
-        doubt, is_set_right, pauses = False, False, Pauses(self._policy, 1, self._entropy)
+        deadline = self._compute_deadline()
+        keyed_drafts = [self._ensure_idempotency_key(draft) for draft in drafts]
+        keys = [draft.idem_key or "" for draft in keyed_drafts]
+        body = await self._build_signed_batch(keyed_drafts, deadline)
+        may_be_applied, was_corrected, pauses = False, False, RetryBackoff(self._policy, 1, self._entropy)
         while True:
-            delivery = await self._deliver("/transitions", body, deadline)
-            doubt = doubt or delivery.doubt
+            delivery = await self._send_with_retries("/transitions", body, deadline)
+            may_be_applied = may_be_applied or delivery.doubt
             if delivery.reply is None:
-                return [_out_of_budget(key, delivery, doubt) for key in keys]
-            outcomes = answers.outcomes(delivery.reply, keys)
+                return [_build_timeout_outcome(key, delivery, may_be_applied) for key in keys]
+            outcomes = answers.parse_batch_outcomes(delivery.reply, keys)
             for outcome in outcomes:
-                self._learn(outcome)
+                self._observe_outcome(outcome)
             if outcomes and (
-                is_set_right := await self._is_set_right(outcomes[0], delivery.reply, deadline, again=is_set_right)
+                was_corrected := await self._correct_clock_or_cluster_id(
+                    outcomes[0], delivery.reply, deadline, again=was_corrected
+                )
             ):
-                body = await self._signed_batch(named, deadline)
+                body = await self._build_signed_batch(keyed_drafts, deadline)
                 continue
-            if all(_settled(named, outcomes, doubt)):
+            if all(_mark_final_outcomes(keyed_drafts, outcomes, may_be_applied)):
                 return outcomes
-            doubt = doubt or any(isinstance(outcome, Unknown) for outcome in outcomes)
-            if not await retry.pause(self._clock, pauses.after(delivery.reply), deadline):
-                if not doubt:
+            may_be_applied = may_be_applied or any(isinstance(outcome, Unknown) for outcome in outcomes)
+            if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(delivery.reply), deadline):
+                if not may_be_applied:
                     return outcomes
-                settled = _settled(named, outcomes, doubt)
-                return [each if final else _unsettled(each) for each, final in zip(outcomes, settled, strict=True)]
+                settled = _mark_final_outcomes(keyed_drafts, outcomes, may_be_applied)
+                return [
+                    each if final else _convert_refusal_to_unknown(each)
+                    for each, final in zip(outcomes, settled, strict=True)
+                ]
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
@@ -288,13 +304,13 @@ class Client:
             Unavailable: no node gave a final answer in time, or it was refused after an attempt that may have worked.
             Rejected: it was refused.
         """
-        delivery = await self._deliver("/hmmm/messages", canonical.encode(message), self._deadline())
+        delivery = await self._send_with_retries("/hmmm/messages", canonical.encode(message), self._compute_deadline())
         if delivery.reply is None:
             raise answers.Unavailable(f"no answer to a message: {delivery.last}")
         try:
-            return answers.read(delivery.reply, dict[str, Any])
+            return answers.parse_read_response(delivery.reply, dict[str, Any])
         except answers.Rejected as refused:
-            if delivery.doubt and refused.code not in SETTLING:
+            if delivery.doubt and refused.code not in CONCLUSIVE_REFUSAL_CODES:
                 raise answers.Unavailable(
                     f"an earlier attempt may have been accepted before this refusal: {refused}"
                 ) from None
@@ -310,19 +326,21 @@ class Client:
         Raises:
             Unavailable: as for ``propose``.
         """
-        deadline, name, doubt, is_set_right = self._deadline(), f"{kind}/{subject}", False, False
+        deadline, name, may_be_applied, was_corrected = self._compute_deadline(), f"{kind}/{subject}", False, False
         while True:
-            fact = await self._signed_fact(kind, subject, body, valid_ms, deadline)
-            delivery = await self._deliver("/admin/facts", fact, deadline)
-            doubt = doubt or delivery.doubt
+            fact = await self._build_signed_fact(kind, subject, body, valid_ms, deadline)
+            delivery = await self._send_with_retries("/admin/facts", fact, deadline)
+            may_be_applied = may_be_applied or delivery.doubt
             if delivery.reply is None:
-                return _out_of_budget(name, delivery, doubt)
-            answer = answers.outcome(delivery.reply, name, FactAccepted)
+                return _build_timeout_outcome(name, delivery, may_be_applied)
+            answer = answers.parse_outcome(delivery.reply, name, FactAccepted)
             if isinstance(answer, FactAccepted):
                 return answer
-            if is_set_right := await self._is_set_right(answer, delivery.reply, deadline, again=is_set_right):
+            if was_corrected := await self._correct_clock_or_cluster_id(
+                answer, delivery.reply, deadline, again=was_corrected
+            ):
                 continue
-            if not doubt:
+            if not may_be_applied:
                 return answer
             # If an earlier attempt was stored after all, its repeat is refused as not newer: report a new observation.
             if answer.code != Code.FACT_REFUSED or not delivery.doubt:
@@ -359,29 +377,40 @@ class Client:
             Unavailable: the node may or may not have received it; look at the cluster before you repeat it.
             Rejected: it was refused.
         """
-        is_set_right = False
+        was_corrected = False
         while True:
-            deadline, body = self._deadline(), await self.signed_order(name, node, to=to)
+            deadline, body = self._compute_deadline(), await self.signed_order(name, node, to=to)
             try:
-                reply = await self._once(f"/admin/{name}", body, deadline, endpoint=endpoint)
-            except (NotSent, Lost) as error:
+                reply = await self._send_once(f"/admin/{name}", body, deadline, endpoint=endpoint)
+            except (RequestNotSent, ResponseLost) as error:
                 raise answers.Unavailable(f"no answer to the order {name}: {error}") from None
-            if retry.fate(reply) is Fate.IN_DOUBT:
-                raise answers.Unavailable(f"the order {name} may have been received: {retry.says(reply)}")
-            is_set_right = self._stamps.corrected(retry.problem(reply).get("code"), reply, again=is_set_right)
-            if not is_set_right:
-                return answers.read(reply, dict[str, Any])
+            if retry.classify_reply(reply) is AttemptStatus.IN_DOUBT:
+                raise answers.Unavailable(
+                    f"the order {name} may have been received: {retry.summarize_error_reply(reply)}"
+                )
+            was_corrected = self._stamps.correct_clock_offset(
+                retry.parse_error_body(reply).get("code"), reply, again=was_corrected
+            )
+            if not was_corrected:
+                return answers.parse_read_response(reply, dict[str, Any])
 
     async def signed_order(self, name: str, node: str, *, to: str | None = None) -> bytes:
-        """The body of an order, for a caller that reads the answer by itself.
+        """Build the signed body of an order, for a caller that sends it and reads the response itself.
 
         Raises:
             Unavailable: no node could be asked for the cluster id.
         """
-        order = {"order": name, "node": node, "hlc": str(self._stamps.next()), "signer": self._signer().principal}
+        order = {
+            "order": name,
+            "node": node,
+            "hlc": str(self._stamps.next_hlc()),
+            "signer": self._require_signing_key().principal,
+        }
         if to is not None:
             order["to"] = to
-        return canonical.encode(self._signer().sign_order(order, await self._cluster(self._deadline())))
+        return canonical.encode(
+            self._require_signing_key().sign_order(order, await self._resolve_cluster_id(self._compute_deadline()))
+        )
 
     # --- reads --------------------------------------------------------------------------------------------------------
 
@@ -393,10 +422,12 @@ class Client:
         consistency: str = "linearizable",
         min_index: int = 0,
     ) -> State | None:
-        """A project's state, with all regions or those named; None if the project does not exist.
+        """Read a project's state, with all regions or only those in ``projection``.
+
+        Return None if the project does not exist.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
             Rejected: the request was refused.
         """
         query = {"project": project, "consistency": consistency}
@@ -404,16 +435,21 @@ class Client:
             query["projection"] = ",".join(projection)
         if min_index:
             query["min_index"] = str(min_index)
-        return await self._state(query, self._deadline())
+        return await self._fetch_state(query, self._compute_deadline())
 
     async def windows(self, project: str = DEFAULT_PROJECT) -> Windows:
-        """The time classes that are open in a project now, by the answering node's clock. The leader's clock decides.
+        """Read which time classes are open in a project now, by the clock of the responding node.
+
+        The leader's clock is the one that decides.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
             Rejected: there is no such project.
         """
-        return answers.read(await self._get(_with_query("/windows", {"project": project}), self._deadline()), Windows)
+        return answers.parse_read_response(
+            await self._get_with_retries(_append_query("/windows", {"project": project}), self._compute_deadline()),
+            Windows,
+        )
 
     async def ready(self, project: str = DEFAULT_PROJECT) -> State:
         """Wait until a new project has its license and takes steps. Returns its state.
@@ -422,56 +458,64 @@ class Client:
             Rejected: there is no such project.
             Unavailable: it is not ready in time, or no node answered.
         """
-        deadline = self._deadline()
+        deadline = self._compute_deadline()
         while True:
-            state = await self._state({"project": project, "projection": "Lifecycle,Boot"}, deadline)
+            state = await self._fetch_state({"project": project, "projection": "Lifecycle,Boot"}, deadline)
             if state is None:
                 raise answers.Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
             if state.projection["Lifecycle"]["Phase"] != "BOOT":
                 return state
-            if not await retry.pause(self._clock, READY_SECONDS, deadline):
+            if not await retry.wait_before_retry(self._clock, READY_POLL_SECONDS, deadline):
                 phase = state.projection["Boot"]["Phase"]
                 raise answers.Unavailable(
                     f"{project} is still in {phase}; GET /health of the leader says what it waits for"
                 )
 
     async def health(self, endpoint: str | None = None) -> dict[str, Any]:
-        """One node's report on itself and the cluster: the node at ``endpoint``, or the first that answers.
+        """Read a node's health report on itself and the cluster.
+
+        Ask the node at ``endpoint``, or else the first that responds.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
-        return answers.read(await self._get("/health", self._deadline(), endpoint=endpoint), dict[str, Any])
+        return answers.parse_read_response(
+            await self._get_with_retries("/health", self._compute_deadline(), endpoint=endpoint), dict[str, Any]
+        )
 
     async def get(self, path: str, **query: str) -> Any:
-        """The JSON of any other route that answers with JSON.
+        """Send a GET request to any route that responds with JSON, and return the parsed body.
 
         Raises:
             Invalid: the path does not begin with a slash.
-            Unavailable: no node answered in time.
-            Rejected: the request was refused, or the address does not exist.
+            Unavailable: no node responded in time.
+            Rejected: the request was refused, or the route does not exist.
         """
         if not path.startswith("/"):
             raise Invalid(f"path {path!r}: expected one that begins with /, such as /health")
-        return answers.read(await self._get(_with_query(path, query), self._deadline()), Any)
+        return answers.parse_read_response(
+            await self._get_with_retries(_append_query(path, query), self._compute_deadline()), Any
+        )
 
     async def recorded(self, idem_key: str, project: str = DEFAULT_PROJECT) -> Accepted | None:
-        """What was applied under a key; None if nothing was applied yet. That may still change.
+        """Return the result recorded under an idempotency key, or None if nothing has been applied yet.
 
-        In a project with a retention period, it is also None for a key that is older than the period.
+        That may still change.
+
+        In a project with a retention period, the result is also None for a key that is older than the period.
 
         Raises:
             Unavailable, Rejected: as for ``get``.
         """
-        reply = await self._get(answers.result_path(idem_key, project), self._deadline())
-        return None if reply.status == 404 else answers.read(reply, Accepted)
+        reply = await self._get_with_retries(answers.build_result_path(idem_key, project), self._compute_deadline())
+        return None if reply.status == 404 else answers.parse_read_response(reply, Accepted)
 
     async def wal(
         self, project: str = DEFAULT_PROJECT, *, start: int = 1, skip_removed: bool = False
     ) -> AsyncIterator[dict[str, Any]]:
-        """A project's WAL records in order, from sequence number ``start`` to the newest one.
+        """Yield a project's WAL records in order, from the sequence number ``start`` to the newest.
 
-        With ``skip_removed``, records that the cluster has removed are left out; ``seq`` then shows the gap.
+        With ``skip_removed``, records that the cluster has removed are left out, and ``seq`` shows the gap.
 
         Raises:
             Rejected: with the code NOT_KEPT if the next record was removed. Otherwise as for ``get``.
@@ -479,143 +523,156 @@ class Client:
         """
         following: int | None = start
         while following is not None:
-            query = {"project": project, "from": str(following), "limit": str(_WAL_PAGE)}
-            reply = await self._get(_with_query("/wal", query), self._deadline())
+            query = {"project": project, "from": str(following), "limit": str(_WAL_PAGE_SIZE)}
+            reply = await self._get_with_retries(_append_query("/wal", query), self._compute_deadline())
             if skip_removed and reply.status == 410:  # not at once: nodes of earlier releases refuse the parameter
-                reply = await self._get(_with_query("/wal", query | {"skip_removed": "true"}), self._deadline())
-            page = answers.read(reply, answers.Records)
+                reply = await self._get_with_retries(
+                    _append_query("/wal", query | {"skip_removed": "true"}), self._compute_deadline()
+                )
+            page = answers.parse_read_response(reply, answers.WalPage)
             for record in page.records:
                 yield record
             following = page.next
 
     async def watch(self, project: str = DEFAULT_PROJECT, *, after: str = "") -> AsyncIterator[Event]:
-        """Accepted transitions as they happen, for ever; ``after`` is the id of the last one seen.
+        """Yield accepted transitions as they happen, without end.
 
-        Use events as a hint to read the state, not as proof of it. ``watch`` reconnects to any node that answers, and
+        ``after`` is the id of the last event that the caller has seen.
+
+        Use events as a hint to read the state, not as proof of it. ``watch`` reconnects to any node that responds, and
         resumes after the last event. It waits for a project that does not exist yet, and logs a warning. In place of
         records that were removed, it yields one event without a transition.
 
         Raises:
             Rejected: the request was refused.
         """
-        pauses = Pauses(self._policy, len(self._endpoints), self._entropy)
+        pauses = RetryBackoff(self._policy, len(self._endpoints), self._entropy)
         while True:
-            reply: Reply | None = None
+            reply: HttpReply | None = None
             headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": after} if after else {})
-            url = self._endpoints[0] + _with_query("/watch", {"project": project})
+            url = self._endpoints[0] + _append_query("/watch", {"project": project})
             try:
-                async for event in _events(self._transport.lines(url, headers=headers, idle=WATCH_IDLE_SECONDS)):
+                async for event in _parse_server_sent_events(
+                    self._transport.lines(url, headers=headers, idle=WATCH_IDLE_TIMEOUT_SECONDS)
+                ):
                     after = event.id or after
-                    pauses = Pauses(self._policy, len(self._endpoints), self._entropy)
+                    pauses = RetryBackoff(self._policy, len(self._endpoints), self._entropy)
                     yield event
-            except Declined as error:
+            except StreamRefused as error:
                 reply = error.reply
-                if retry.fate(reply) is Fate.FINAL:
-                    answers.read(reply, dict[str, Any])  # raises
-                self._turn_away()
-            except (NotSent, Lost):
-                self._turn_away()
-            await self._clock.sleep(pauses.after(reply))
+                if retry.classify_reply(reply) is AttemptStatus.FINAL:
+                    answers.parse_read_response(reply, dict[str, Any])  # raises
+                self._rotate_endpoints()
+            except (RequestNotSent, ResponseLost):
+                self._rotate_endpoints()
+            await self._clock.sleep(pauses.next_delay_seconds(reply))
 
     # --- one request --------------------------------------------------------------------------------------------------
 
-    async def _get(self, path: str, deadline: float, *, endpoint: str | None = None) -> Reply:
-        """Ask until a node answers or the deadline passes."""
-        delivery = await self._deliver(path, None, deadline, endpoint=endpoint)
+    async def _get_with_retries(self, path: str, deadline: float, *, endpoint: str | None = None) -> HttpReply:
+        """Repeat a GET request until a node responds or the deadline passes."""
+        delivery = await self._send_with_retries(path, None, deadline, endpoint=endpoint)
         if delivery.reply is None:
-            reason, pause = f"no answer to {path}: {delivery.last}", retry.asked_for(delivery.heard)
+            reason, pause = f"no answer to {path}: {delivery.last}", retry.parse_retry_after(delivery.heard)
             raise answers.Unavailable(reason, retry_after=pause)
         return delivery.reply
 
-    async def _deliver(
+    async def _send_with_retries(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
-    ) -> _Delivery:
+    ) -> _SendResult:
         """Send one request until a node gives a final answer or the deadline passes. Without a body, it is a read."""
-        pauses = Pauses(self._policy, 1 if endpoint else len(self._endpoints), self._entropy)
-        heard, doubt = None, False
+        pauses = RetryBackoff(self._policy, 1 if endpoint else len(self._endpoints), self._entropy)
+        last_reply, may_be_applied = None, False
         while True:
-            reply: Reply | None = None
+            reply: HttpReply | None = None
             try:
-                heard = reply = await self._once(path, body, deadline, prefer=prefer, endpoint=endpoint)
-                fate, last = retry.fate(reply), retry.says(reply)
-            except NotSent as error:
-                fate, last = Fate.NOT_ADMITTED, str(error)
-            except Lost as error:
-                fate, last = Fate.IN_DOUBT, str(error)
-            if reply is not None and fate is Fate.FINAL:
-                return _Delivery(reply, doubt)
-            doubt = doubt or fate is Fate.IN_DOUBT
+                last_reply = reply = await self._send_once(path, body, deadline, prefer=prefer, endpoint=endpoint)
+                fate, last = retry.classify_reply(reply), retry.summarize_error_reply(reply)
+            except RequestNotSent as error:
+                fate, last = AttemptStatus.NOT_ADMITTED, str(error)
+            except ResponseLost as error:
+                fate, last = AttemptStatus.IN_DOUBT, str(error)
+            if reply is not None and fate is AttemptStatus.FINAL:
+                return _SendResult(reply, may_be_applied)
+            may_be_applied = may_be_applied or fate is AttemptStatus.IN_DOUBT
             if endpoint is None:
-                self._turn_away()
-            if not await retry.pause(self._clock, pauses.after(reply), deadline):
-                return _Delivery(None, doubt, last, heard)
+                self._rotate_endpoints()
+            if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
+                return _SendResult(None, may_be_applied, last, last_reply)
 
-    async def _once(
+    async def _send_once(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None
-    ) -> Reply:
+    ) -> HttpReply:
         seconds = min(self._policy.attempt, max(0.01, deadline - self._clock.monotonic()))
-        headers = {"Accept": "application/json", "Prefer": retry.wait_of(seconds) + prefer}
+        headers = {"Accept": "application/json", "Prefer": retry.format_prefer_wait(seconds) + prefer}
         if body is not None:
             headers["Content-Type"] = "application/json"
         url, method = (endpoint or self._endpoints[0]).rstrip("/") + path, "GET" if body is None else "POST"
         return await self._transport.request(method, url, headers=headers, body=body, timeout=seconds)
 
-    def _turn_away(self) -> None:
-        """Ask another endpoint first from now on."""
+    def _rotate_endpoints(self) -> None:
+        """Move the first endpoint to the end, so that the next one is tried first."""
         self._endpoints.append(self._endpoints.pop(0))
 
-    def _deadline(self) -> float:
+    def _compute_deadline(self) -> float:
         return self._clock.monotonic() + self._policy.budget
 
     # --- what to sign -------------------------------------------------------------------------------------------------
 
-    async def _signed(self, draft: Draft, head: str, deadline: float) -> bytes:
-        cluster_id = await self._cluster(deadline)
-        return canonical.encode(self._signer().sign_proposal(self._proposal(draft, head), cluster_id))
+    async def _build_signed_proposal(self, draft: Draft, head: str, deadline: float) -> bytes:
+        cluster_id = await self._resolve_cluster_id(deadline)
+        return canonical.encode(
+            self._require_signing_key().sign_proposal(self._build_proposal(draft, head), cluster_id)
+        )
 
-    async def _signed_batch(self, drafts: Sequence[Draft], deadline: float) -> bytes:
-        heads = await self._heads(drafts, deadline)
-        proposals = [self._proposal(draft, head) for draft, head in zip(drafts, heads, strict=True)]
-        return canonical.encode(self._signer().sign_batch(proposals, await self._cluster(deadline)))
+    async def _build_signed_batch(self, drafts: Sequence[Draft], deadline: float) -> bytes:
+        heads = await self._resolve_state_hashes(drafts, deadline)
+        proposals = [self._build_proposal(draft, head) for draft, head in zip(drafts, heads, strict=True)]
+        return canonical.encode(
+            self._require_signing_key().sign_batch(proposals, await self._resolve_cluster_id(deadline))
+        )
 
-    async def _signed_fact(
+    async def _build_signed_fact(
         self, kind: str, subject: str, body: Mapping[str, Any], valid_ms: int, deadline: float
     ) -> bytes:
-        cluster_id, now_ms = await self._cluster(deadline), self._stamps.now_ms()
+        cluster_id, now_ms = await self._resolve_cluster_id(deadline), self._stamps.now_ms()
         fact = {
             "kind": kind,
             "subject": subject,
             "observed_at": now_ms,
             "seq": next(self._sequence),
             "expires_at": now_ms + valid_ms,
-            "provider": self._signer().principal,
+            "provider": self._require_signing_key().principal,
         }
-        with _checking():
-            fact["body"] = _composed(dict(body))
+        with _raise_as_invalid():
+            fact["body"] = _normalize_unicode(dict(body))
             canonical.check(fact, "fact")
-            return canonical.encode(self._signer().sign_fact(fact, cluster_id))
+            return canonical.encode(self._require_signing_key().sign_fact(fact, cluster_id))
 
-    def _proposal(self, draft: Draft, head: str) -> dict[str, Any]:
-        with _checking():
-            inputs = _composed(dict(draft.inputs or {}))
+    def _build_proposal(self, draft: Draft, head: str) -> dict[str, Any]:
+        with _raise_as_invalid():
+            inputs = _normalize_unicode(dict(draft.inputs or {}))
             canonical.check(inputs, "inputs")
             proposal = {
                 "current_state_hash": head,
                 "transition": draft.transition,
                 "inputs": inputs,
                 "inputs_hash": inputs_hash(inputs),
-                "signer": self._signer().principal,
+                "signer": self._require_signing_key().principal,
                 "idem_key": draft.idem_key,
-                "hlc": str(self._stamps.next()),
+                "hlc": str(self._stamps.next_hlc()),
                 "window_id": draft.window_id,
-                "evidence": _composed(list(draft.evidence)),
+                "evidence": _normalize_unicode(list(draft.evidence)),
                 "project": draft.project,
             }
             canonical.check(proposal, "proposal")
         return proposal
 
-    def _keyed(self, draft: Draft) -> Draft:
-        """The draft with a key. An empty key must not become a new one: the caller's next attempt would apply again."""
+    def _ensure_idempotency_key(self, draft: Draft) -> Draft:
+        """Give the draft an idempotency key if it has none.
+
+        An empty key is refused: replacing it would make the caller's retry apply twice.
+        """
         if draft.idem_key == "":
             raise Invalid("idem_key is empty: give 1 to 200 characters, or None for a new key")
         if draft.idem_key is not None:
@@ -623,125 +680,153 @@ class Client:
         return replace(draft, idem_key=self.new_key(draft.project, draft.transition, draft.window_id))
 
     def new_key(self, project: str, transition: str, window_id: str = "") -> str:
-        """A new idempotency key, ``goal:window:class:uuid`` (Brief §5). ``propose`` makes one if it gets none."""
+        """Generate an idempotency key of the form ``goal:window:class:uuid`` (Brief §5).
+
+        ``propose`` calls this if it is given no key.
+        """
         window = window_id.replace(":", "-")[:32] or "-"
         return f"{project}:{window}:{transition}:{self._entropy.uuid()}"
 
-    async def _heads(self, drafts: Sequence[Draft], deadline: float) -> list[str]:
-        """The state each draft is decided on: the one it names, ``@prev`` after another of its project, else HEAD as
-        read."""
+    async def _resolve_state_hashes(self, drafts: Sequence[Draft], deadline: float) -> list[str]:
+        """Return the state hash for each draft: the one it names, or ``@prev`` after another draft of its project,
+        or else the current HEAD.
+        """
         heads: list[str] = []
         for position, draft in enumerate(drafts):
             follows = any(earlier.project == draft.project for earlier in drafts[:position])
-            heads.append(draft.decided_on or (PREVIOUS if follows else await self._head(draft.project, deadline)))
+            heads.append(
+                draft.decided_on
+                or (PREVIOUS_STATE_REF if follows else await self._fetch_state_hash(draft.project, deadline))
+            )
         return heads
 
-    def _guess(self, project: str, transition: str) -> str:
-        """What to name as the present state without asking for it. Many steps need none; the refusal of another one
-        tells it."""
-        return self._left[1] if transition in self._on_state and self._left[0] == project else GENESIS
+    def _guess_state_hash(self, project: str, transition: str) -> str:
+        """Guess the current state hash without a request.
 
-    async def _head(self, project: str, deadline: float) -> str:
-        state = await self._state({"project": project, "projection": "HLCLast"}, deadline)
-        return GENESIS if state is None else state.state_hash
+        Many transitions need none, and the refusal of any other reports the right one.
+        """
+        return self._left[1] if transition in self._on_state and self._left[0] == project else GENESIS_STATE_HASH
 
-    async def _state(self, query: Mapping[str, str], deadline: float) -> State | None:
-        reply = await self._get(_with_query("/state", query), deadline)
-        if retry.problem(reply).get("code") == Code.UNKNOWN_PROJECT:
+    async def _fetch_state_hash(self, project: str, deadline: float) -> str:
+        state = await self._fetch_state({"project": project, "projection": "HLCLast"}, deadline)
+        return GENESIS_STATE_HASH if state is None else state.state_hash
+
+    async def _fetch_state(self, query: Mapping[str, str], deadline: float) -> State | None:
+        reply = await self._get_with_retries(_append_query("/state", query), deadline)
+        if retry.parse_error_body(reply).get("code") == Code.UNKNOWN_PROJECT:
             return None
-        state = answers.read(reply, State)
-        self._stamps.hear(state.hlc_last)
+        state = answers.parse_read_response(reply, State)
+        self._stamps.observe_hlc(state.hlc_last)
         return state
 
-    async def _read(self, kind: type[T], path: str, query: Mapping[str, str]) -> T:
-        """The answer of a route that tells the project's ``hlc_last``, which later proposals then follow."""
-        answer = answers.read(await self._get(_with_query(path, query), self._deadline()), kind)
-        self._stamps.hear(answer.hlc_last)
+    async def _read_and_observe_hlc(self, kind: type[T], path: str, query: Mapping[str, str]) -> T:
+        """Read a route whose response includes the project's ``hlc_last``, and make later proposals follow that HLC."""
+        answer = answers.parse_read_response(
+            await self._get_with_retries(_append_query(path, query), self._compute_deadline()), kind
+        )
+        self._stamps.observe_hlc(answer.hlc_last)
         return answer
 
-    async def _cluster(self, deadline: float) -> str:
+    async def _resolve_cluster_id(self, deadline: float) -> str:
         if self._cluster_id is None:
-            self._cluster_id = answers.read(await self._get("/health", deadline), answers.Health).cluster_id
+            self._cluster_id = answers.parse_read_response(
+                await self._get_with_retries("/health", deadline), answers.HealthResponse
+            ).cluster_id
         return self._cluster_id
 
-    async def _is_set_right(self, outcome: Outcome, reply: Reply, deadline: float, *, again: bool) -> bool:
-        """Whether a refusal has shown that this client had the time or the cluster wrong, and it now has them right.
-        ``again`` says that it had been set right for this call before."""
+    async def _correct_clock_or_cluster_id(
+        self, outcome: Outcome, reply: HttpReply, deadline: float, *, again: bool
+    ) -> bool:
+        """Correct the client's clock offset or cluster id if the refusal shows that it is wrong.
+
+        Return whether a correction was made. ``again`` means that this call has already had one.
+        """
         if not isinstance(outcome, Refused):
             return False
-        return self._stamps.corrected(outcome.code, reply, again=again) or await self._was_restored(outcome, deadline)
+        return self._stamps.correct_clock_offset(
+            outcome.code, reply, again=again
+        ) or await self._refresh_restored_cluster_id(outcome, deadline)
 
-    async def _was_restored(self, refused: Refused, deadline: float) -> bool:
-        """Whether a signature was refused because the nodes now serve another cluster, restored from the one this
-        client knew. It then signs for the new one, unless the caller named the cluster."""
+    async def _refresh_restored_cluster_id(self, refused: Refused, deadline: float) -> bool:
+        """Return whether a signature was refused because the nodes now serve a new cluster, restored from the one
+        that this client knew. If so, sign for the new cluster from now on, unless the caller has set the cluster
+        id.
+        """
         if not self._follows or refused.code != Code.BAD_SIGNATURE:
             return False
         known, self._cluster_id = self._cluster_id, None
         try:
-            return await self._cluster(deadline) != known
+            return await self._resolve_cluster_id(deadline) != known
         except answers.Unavailable:
             return False
 
-    def _signer(self) -> Key:
+    def _require_signing_key(self) -> Key:
         if self._key is None:
             raise Invalid("this client was made without a key: it can read, but not propose")
         return self._key
 
-    def _learn(self, outcome: Outcome) -> None:
+    def _observe_outcome(self, outcome: Outcome) -> None:
         if isinstance(outcome, Accepted):
-            self._stamps.hear(outcome.hlc)
+            self._stamps.observe_hlc(outcome.hlc)
             self._left = (outcome.project, outcome.state_post_hash)
         elif isinstance(outcome, Refused):
-            self._stamps.hear(outcome.hlc_last)
+            self._stamps.observe_hlc(outcome.hlc_last)
 
 
 def _may_resend(outcome: Refused, on_stale: OnStale) -> bool:
-    """Whether the refusal was only about an old time stamp, or about an old HEAD and the caller accepts a new one."""
+    """Return whether the refusal was only about an old time stamp, or about an old HEAD while the caller accepts a
+    new one.
+    """
     if outcome.code == Code.STALE_STATE:
         return on_stale == "resubmit"
     return outcome.code in (Code.HLC_REGRESSION, Code.HLC_TIE)
 
 
-def _settled(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
-    """Which answers to a batch are final. A draft that follows another one of its project (``@prev``) is refused with
-    it, so its refusal is final only if that one's is."""
+def _mark_final_outcomes(drafts: Sequence[Draft], outcomes: Sequence[Outcome], doubt: bool) -> list[bool]:
+    """Return, for each outcome of a batch, whether it is final.
+
+    A draft that follows another of its project (``@prev``) is refused together with it, so its refusal is final only if
+    that one's is.
+    """
     before: dict[str, bool] = {}
     settled = []
     for draft, outcome in zip(drafts, outcomes, strict=True):
         follows = draft.decided_on is None and not isinstance(outcome, Accepted)
-        before[draft.project] = _is_final(outcome, doubt) and (not follows or before.get(draft.project, True))
+        before[draft.project] = _is_final_outcome(outcome, doubt) and (not follows or before.get(draft.project, True))
         settled.append(before[draft.project])
     return settled
 
 
-def _is_final(outcome: Outcome, doubt: bool) -> bool:
-    """Whether an answer within a batch is final, if an earlier attempt may still be applied."""
+def _is_final_outcome(outcome: Outcome, doubt: bool) -> bool:
+    """Return whether an outcome within a batch is final. ``doubt`` means that an earlier attempt may still be
+    applied.
+    """
     match outcome:
         case Accepted():
             return True
         case Refused(code=code):  # one about the condition of the cluster was not admitted, so a repeat may be
-            return code not in CONDITIONS and (not doubt or code in SETTLING)
+            return code not in CLUSTER_CONDITION_CODES and (not doubt or code in CONCLUSIVE_REFUSAL_CODES)
         case Unknown():
             return False
 
 
-def _unsettled(outcome: Outcome) -> Outcome:
+def _convert_refusal_to_unknown(outcome: Outcome) -> Outcome:
     return Unknown(outcome.idem_key, str(outcome)) if isinstance(outcome, Refused) else outcome
 
 
-def _out_of_budget(key: str, delivery: _Delivery, doubt: bool) -> Refused | Unknown:
+def _build_timeout_outcome(key: str, delivery: _SendResult, doubt: bool) -> Refused | Unknown:
     if doubt:
         return Unknown(key, f"no answer within the time limit: {delivery.last}")
-    code = retry.problem(delivery.heard).get("code") if delivery.heard is not None else None
+    code = retry.parse_error_body(delivery.heard).get("code") if delivery.heard is not None else None
     reason = f"not admitted by any node within the time limit: {delivery.last}"
     return Refused(str(code or Code.NO_LEADER), (reason,), retryable=True, idem_key=key)
 
 
-def base_url(text: str) -> str:
-    """An endpoint without the slash at its end.
+def normalize_endpoint(text: str) -> str:
+    """Validate an endpoint, and return it without a trailing slash.
 
     Raises:
-        Invalid: not the address of a server.
+        Invalid: the text is not the address of a server.
     """
     try:
         parts = urlsplit(text.strip())
@@ -754,8 +839,8 @@ def base_url(text: str) -> str:
 
 
 @contextmanager
-def _checking() -> Iterator[None]:
-    """Turns what is wrong with a caller's values into Invalid."""
+def _raise_as_invalid() -> Iterator[None]:
+    """Convert errors caused by a caller's values into ``Invalid``."""
     try:
         yield
     except Malformed as error:
@@ -764,25 +849,27 @@ def _checking() -> Iterator[None]:
         raise Invalid(f"a value has the wrong type: {error}") from None
 
 
-def _composed(value: Any) -> Any:
-    """A value whose texts are in Unicode normal form C, which signed bodies need; macOS often writes another."""
+def _normalize_unicode(value: Any) -> Any:
+    """Convert all strings in a value to Unicode normal form C, which signed bodies require. macOS often produces
+    another form.
+    """
     match value:
         case str():
             return normalize("NFC", value)
         case Mapping():
-            return {name: _composed(each) for name, each in value.items()}
+            return {name: _normalize_unicode(each) for name, each in value.items()}
         case list() | tuple():
-            return [_composed(each) for each in value]
+            return [_normalize_unicode(each) for each in value]
         case _:
             return value
 
 
-def _with_query(path: str, query: Mapping[str, str]) -> str:
+def _append_query(path: str, query: Mapping[str, str]) -> str:
     return f"{path}?{urlencode(query)}" if query else path
 
 
-async def _events(lines: AsyncIterator[bytes]) -> AsyncIterator[Event]:
-    """Parses lines into server-sent events (HTML Living Standard §9.2.6). Comments other than heartbeats are logged."""
+async def _parse_server_sent_events(lines: AsyncIterator[bytes]) -> AsyncIterator[Event]:
+    """Parse lines into server-sent events (HTML Living Standard §9.2.6). Log all comments except heartbeats."""
     identity, data, gap = "", list[str](), False
     async for line in lines:
         name, _, value = line.decode("utf-8", "replace").partition(":")
@@ -791,7 +878,7 @@ async def _events(lines: AsyncIterator[bytes]) -> AsyncIterator[Event]:
             record = json.loads("\n".join(data))
             yield Event("", {"transition_name": "", **record}) if gap else Event(identity, record)
             data, gap = [], False
-        elif not name and value not in ("", HEARTBEAT):
+        elif not name and value not in ("", HEARTBEAT_COMMENT):
             _log.warning("%s", value)
         elif name == "event":
             gap = value == "gap"

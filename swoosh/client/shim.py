@@ -28,31 +28,37 @@ import aiohttp
 import msgspec
 
 from swoosh.client import retry
-from swoosh.client.additions import Amended, Call, Place, amend, place_of
-from swoosh.client.retry import Fate, Pauses, Policy
-from swoosh.client.stamps import Stamps
+from swoosh.client.additions import AmendedRequest, OriginalRequest, Place, amend_request, locate_added_fields
+from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
+from swoosh.client.stamps import HlcGenerator
 from swoosh.client.transport import (
-    Clock,
-    Entropy,
-    Lost,
-    NotSent,
-    Reply,
-    SystemClock,
-    SystemEntropy,
-    told_apart,
+    ClientClock,
+    ClientEntropy,
+    HttpReply,
+    RequestNotSent,
+    ResponseLost,
+    SystemClientClock,
+    SystemClientEntropy,
+    translate_aiohttp_errors,
 )
-from swoosh.errors import UNREADABLE
-from swoosh.outcome import SETTLING, Code
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.outcome import CONCLUSIVE_REFUSAL_CODES, Code
 
-WINDOW_SECONDS = 1.0
-"""How long the shim uses a window before it reads it again. If the window ended meanwhile, the cluster refuses it."""
-ASK_SECONDS = 1.0
-_HARMLESS = frozenset({"/hmmm/messages"})
-"""Requests that may be repeated without a key."""
-_OUT_OF_DATE = frozenset({Code.HLC_REGRESSION, Code.HLC_TIE})
-_WINDOW_GUARD = "window_open"
-_READABLE = (bytes, aiohttp.BytesPayload, aiohttp.BytesIOPayload)
-"""Types of bodies that are complete. A stream can be sent only once, and its content is not known beforehand."""
+WINDOW_CACHE_SECONDS = 1.0
+"""The shim uses a window for this long before it reads it again.
+
+If the window has ended meanwhile, the cluster refuses it.
+"""
+WINDOW_REQUEST_TIMEOUT_SECONDS = 1.0
+_IDEMPOTENT_PATHS = frozenset({"/hmmm/messages"})
+"""Requests to these paths may be repeated without an idempotency key."""
+_STALE_HLC_CODES = frozenset({Code.HLC_REGRESSION, Code.HLC_TIE})
+_WINDOW_GUARD_NAME = "window_open"
+_REPLAYABLE_BODY_TYPES = (bytes, aiohttp.BytesPayload, aiohttp.BytesIOPayload)
+"""Bodies of these types are complete in memory.
+
+A stream can be sent only once, and its content is not known in advance.
+"""
 
 
 class OutcomeUnknown(aiohttp.ClientError):
@@ -64,8 +70,10 @@ class OutcomeUnknown(aiohttp.ClientError):
         self.idem_key = idem_key
 
 
-class Answer(Protocol):
-    """The parts of an HTTP answer that the shim needs. It does not read the body of a success."""
+class ShimResponse(Protocol):
+    """Describes the parts of an HTTP response that the shim needs. The shim does not read the body of a successful
+    one.
+    """
 
     @property
     def status(self) -> int: ...
@@ -76,28 +84,31 @@ class Answer(Protocol):
     async def read(self) -> bytes: ...
 
 
-A = TypeVar("A", bound=Answer)
-AskWindow = Callable[[], Awaitable[str]]
-"""Asks the cluster which window is in force; empty if that is not known."""
+A = TypeVar("A", bound=ShimResponse)
+WindowFetcher = Callable[[], Awaitable[str]]
+"""Asks the cluster for the current window, and returns an empty string if it is unknown."""
 
 
-class _Heard(NamedTuple, Generic[A]):
-    """The result of one attempt: an answer, read into ``reply`` unless it is a success, or an error."""
+class _AttemptResult(NamedTuple, Generic[A]):
+    """Holds the response or the error of one attempt.
 
-    fate: Fate
+    Unless the response is a success, it has been read into ``reply``.
+    """
+
+    fate: AttemptStatus
     answer: A | None = None
-    reply: Reply | None = None
-    error: NotSent | Lost | None = None
+    reply: HttpReply | None = None
+    error: RequestNotSent | ResponseLost | None = None
 
     @property
-    def code(self) -> str:
-        return str(retry.problem(self.reply).get("code", "")) if self.reply is not None else ""
+    def error_code(self) -> str:
+        return str(retry.parse_error_body(self.reply).get("code", "")) if self.reply is not None else ""
 
     @property
-    def says(self) -> str:
+    def error_summary(self) -> str:
         if self.reply is None:
             return str(self.error or "some of the batch were not accepted")
-        return retry.says(self.reply)
+        return retry.summarize_error_reply(self.reply)
 
 
 class Shim:
@@ -118,16 +129,16 @@ class Shim:
         policy: Policy | None = None,
         keys_for_whoosh: bool = True,
         endpoints_behind: int = 1,
-        clock: Clock | None = None,
-        entropy: Entropy | None = None,
+        clock: ClientClock | None = None,
+        entropy: ClientEntropy | None = None,
     ) -> None:
         self._bases = [endpoint.rstrip("/") for endpoint in endpoints]
         self._policy = policy or Policy()
         self._keys_for_whoosh = keys_for_whoosh
         self._endpoints_behind = endpoints_behind
-        self._clock = clock or SystemClock()
-        self._entropy = entropy or SystemEntropy()
-        self._stamps = Stamps(self._clock)
+        self._clock = clock or SystemClientClock()
+        self._entropy = entropy or SystemClientEntropy()
+        self._stamps = HlcGenerator(self._clock)
         self._window, self._window_until = "", 0.0
         self._asking: asyncio.Task[None] | None = None
 
@@ -136,115 +147,129 @@ class Shim:
     async def middleware(
         self, request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
     ) -> aiohttp.ClientResponse:
-        """For ``aiohttp.ClientSession(middlewares=…)``.
+        """Handle a request as a middleware of ``aiohttp.ClientSession(middlewares=…)``.
 
         Raises:
-            OutcomeUnknown: see there.
-            aiohttp.ClientError, TimeoutError: the error of the last attempt.
+            OutcomeUnknown: time ran out, and an attempt may have been applied.
+            aiohttp.ClientError, TimeoutError: the last attempt failed with this error.
         """
-        base = next((base for base in self._bases if _is_below(str(request.url), base)), None)
+        base = next((base for base in self._bases if _is_under_base_url(str(request.url), base)), None)
         body = request.body
-        if request.method != "POST" or base is None or not isinstance(body, _READABLE):
+        if request.method != "POST" or base is None or not isinstance(body, _REPLAYABLE_BODY_TYPES):
             return await handler(request)
         sent = body if isinstance(body, bytes) else await body.as_bytes()
         headers = request.headers.copy()
-        call = Call(request.url.path.removeprefix(urlsplit(base).path), headers, sent)
+        call = OriginalRequest(request.url.path.removeprefix(urlsplit(base).path), headers, sent)
 
-        async def send(amended: Amended, seconds: float) -> aiohttp.ClientResponse:
+        async def send(amended: AmendedRequest, seconds: float) -> aiohttp.ClientResponse:
             request.headers.clear()
             request.headers.extend(headers)
             if amended.body != sent or isinstance(body, aiohttp.BytesIOPayload):
                 await request.update_body(BytesIO(amended.body))
             request.headers.update(amended.headers)
-            request.headers.extend(prefer(headers, seconds))
+            request.headers.extend(build_prefer_header(headers, seconds))
             return await handler(request)
 
         try:
-            return await self.carry(call, send, lambda: window_at(request.session, base, headers))
-        except (NotSent, Lost) as error:
+            return await self.carry(call, send, lambda: fetch_current_window(request.session, base, headers))
+        except (RequestNotSent, ResponseLost) as error:
             raise error.__cause__ or error from None
 
     # --- one call -----------------------------------------------------------------------------------------------------
 
-    async def carry(self, call: Call, send: Callable[[Amended, float], Awaitable[A]], ask_window: AskWindow) -> A:
+    async def carry(
+        self, call: OriginalRequest, send: Callable[[AmendedRequest, float], Awaitable[A]], ask_window: WindowFetcher
+    ) -> A:
         """Send a POST until a node gives a final answer or time runs out. Returns the answer that counts.
 
         ``send`` makes one attempt, which ends after the given number of seconds.
 
         Raises:
             OutcomeUnknown: see there.
-            NotSent, Lost: the error of the last attempt, if no attempt is left in doubt.
+            RequestNotSent, ResponseLost: the error of the last attempt, if no attempt is left in doubt.
         """
-        place, deadline = place_of(call.path), self._clock.monotonic() + self._policy.budget
-        pauses = Pauses(self._policy, self._endpoints_behind, self._entropy)
-        key = self._key(place)
-        doubt, dropped = False, set[str]()
+        place, deadline = locate_added_fields(call.path), self._clock.monotonic() + self._policy.budget
+        pauses = RetryBackoff(self._policy, self._endpoints_behind, self._entropy)
+        key = self._generate_call_key(place)
+        may_be_applied, dropped = False, set[str]()
         while True:
-            amended = await self._amended(call, key, dropped, ask_window)
-            heard = await self._attempt(send, amended, deadline)
-            if heard.fate is Fate.FINAL:
-                assert heard.answer is not None
-                mended = heard.reply and await self._mends(heard.reply, amended, place, dropped, ask_window)
-                if not mended and (not doubt or await _settles(call.path, heard)):
-                    return heard.answer
-            elif heard.fate is Fate.IN_DOUBT:
-                doubt = True
-            may_repeat = heard.fate is not Fate.IN_DOUBT or place is not Place.NOWHERE or call.path in _HARMLESS
-            if not may_repeat or not await retry.pause(self._clock, pauses.after(heard.reply), deadline):
-                return _given_up(heard, doubt, amended)
+            amended = await self._add_missing_fields(call, key, dropped, ask_window)
+            result = await self._send_attempt(send, amended, deadline)
+            if result.fate is AttemptStatus.FINAL:
+                assert result.answer is not None
+                was_corrected = result.reply and await self._correct_added_fields(
+                    result.reply, amended, place, dropped, ask_window
+                )
+                if not was_corrected and (not may_be_applied or await _settles_earlier_attempts(call.path, result)):
+                    return result.answer
+            elif result.fate is AttemptStatus.IN_DOUBT:
+                may_be_applied = True
+            may_repeat = (
+                result.fate is not AttemptStatus.IN_DOUBT
+                or place is not Place.NOWHERE
+                or call.path in _IDEMPOTENT_PATHS
+            )
+            if not may_repeat or not await retry.wait_before_retry(
+                self._clock, pauses.next_delay_seconds(result.reply), deadline
+            ):
+                return _return_last_response_or_raise(result, may_be_applied, amended)
 
-    async def _amended(self, call: Call, key: str, dropped: set[str], ask_window: AskWindow) -> Amended:
-        place = place_of(call.path)
+    async def _add_missing_fields(
+        self, call: OriginalRequest, key: str, dropped: set[str], ask_window: WindowFetcher
+    ) -> AmendedRequest:
+        place = locate_added_fields(call.path)
         if place is Place.NOWHERE:
-            return Amended({}, call.body, {})
-        window = await self._current_window(ask_window)
+            return AmendedRequest({}, call.body, {})
+        window = await self._get_current_window(ask_window)
 
         def source(member: str) -> str:
             if member in dropped:
                 return ""
             if member == "hlc":
-                return str(self._stamps.next())
+                return str(self._stamps.next_hlc())
             return key if member == "idem_key" else window
 
-        return amend(call, source)
+        return amend_request(call, source)
 
-    async def _attempt(
-        self, send: Callable[[Amended, float], Awaitable[A]], amended: Amended, deadline: float
-    ) -> _Heard[A]:
+    async def _send_attempt(
+        self, send: Callable[[AmendedRequest, float], Awaitable[A]], amended: AmendedRequest, deadline: float
+    ) -> _AttemptResult[A]:
         seconds = min(self._policy.attempt, max(0.01, deadline - self._clock.monotonic()))
         try:
-            with told_apart("SWOOSH"):
+            with translate_aiohttp_errors("SWOOSH"):
                 async with asyncio.timeout(seconds):
                     answer = await send(amended, seconds)
                     if answer.status < HTTPStatus.BAD_REQUEST:
-                        return _Heard(Fate.FINAL, answer)
+                        return _AttemptResult(AttemptStatus.FINAL, answer)
                     headers = {name.lower(): text for name, text in answer.headers.items()}
-                    reply = Reply(answer.status, headers, await answer.read())
-        except NotSent as error:
-            return _Heard(Fate.NOT_ADMITTED, error=error)
-        except Lost as error:
-            return _Heard(Fate.IN_DOUBT, error=error)
-        self._stamps.hear(str(retry.problem(reply).get("hlc_last", "")))
-        return _Heard(retry.fate(reply), answer, reply)
+                    reply = HttpReply(answer.status, headers, await answer.read())
+        except RequestNotSent as error:
+            return _AttemptResult(AttemptStatus.NOT_ADMITTED, error=error)
+        except ResponseLost as error:
+            return _AttemptResult(AttemptStatus.IN_DOUBT, error=error)
+        self._stamps.observe_hlc(str(retry.parse_error_body(reply).get("hlc_last", "")))
+        return _AttemptResult(retry.classify_reply(reply), answer, reply)
 
-    async def _mends(
-        self, reply: Reply, amended: Amended, place: Place, dropped: set[str], ask_window: AskWindow
+    async def _correct_added_fields(
+        self, reply: HttpReply, amended: AmendedRequest, place: Place, dropped: set[str], ask_window: WindowFetcher
     ) -> bool:
-        """Whether the refusal is about a value that the shim added, and the next value would differ. The shim may also
-        leave out a header: the node then uses its own value."""
-        problem = retry.problem(reply)
+        """Return whether the refusal is about a value that the shim added and the next attempt would send another.
+
+        The shim may also drop a header, and the node then uses its own value.
+        """
+        problem = retry.parse_error_body(reply)
         code, own = problem.get("code"), amended.own
-        if code in _OUT_OF_DATE:
+        if code in _STALE_HLC_CODES:
             return "hlc" in own
         if code == Code.HLC_SKEW and "hlc" in own and place is Place.HEADERS:
             dropped.add("hlc")
             return True
-        if "hlc" in own and self._stamps.corrected(code, reply, again="own clock" in dropped):
+        if "hlc" in own and self._stamps.correct_clock_offset(code, reply, again="own clock" in dropped):
             dropped.add("own clock")
             return True
-        if code == Code.GUARD_REJECTED and problem.get("failing_guard") == _WINDOW_GUARD and "window_id" in own:
+        if code == Code.GUARD_REJECTED and problem.get("failing_guard") == _WINDOW_GUARD_NAME and "window_id" in own:
             self._window_until = 0.0
-            if await self._current_window(ask_window) != own["window_id"]:
+            if await self._get_current_window(ask_window) != own["window_id"]:
                 return True
             if place is Place.HEADERS:
                 dropped.add("window_id")
@@ -253,79 +278,92 @@ class Shim:
 
     # --- stamps -------------------------------------------------------------------------------------------------------
 
-    def _key(self, place: Place) -> str:
-        """One key for all attempts of a call. That of a proposal is mostly made from its content, see additions.py."""
+    def _generate_call_key(self, place: Place) -> str:
+        """Generate one idempotency key for all attempts of a call.
+
+        A proposal's key is usually derived from its content instead (additions.py).
+        """
         return f"shim:{self._entropy.uuid()}" if self._keys_for_whoosh or place is Place.BODY else ""
 
-    async def _current_window(self, ask_window: AskWindow) -> str:
-        """The window in force when last read, empty if not known. Concurrent callers share one request."""
+    async def _get_current_window(self, ask_window: WindowFetcher) -> str:
+        """Return the current window as last read, or an empty string if it is unknown.
+
+        Concurrent callers share one request.
+        """
         if self._asking is None and self._clock.monotonic() >= self._window_until:
-            self._asking = asyncio.create_task(self._read_window(ask_window))
+            self._asking = asyncio.create_task(self._refresh_window(ask_window))
         if self._asking is not None:
             await asyncio.shield(self._asking)
         return self._window
 
-    async def _read_window(self, ask_window: AskWindow) -> None:
+    async def _refresh_window(self, ask_window: WindowFetcher) -> None:
         try:
             self._window = await ask_window()
         finally:
-            self._window_until = self._clock.monotonic() + WINDOW_SECONDS
+            self._window_until = self._clock.monotonic() + WINDOW_CACHE_SECONDS
             self._asking = None
 
 
-def _is_below(url: str, base: str) -> bool:
-    """Whether a URL belongs to a base URL: the same server, and a path that begins with that of the base."""
+def _is_under_base_url(url: str, base: str) -> bool:
+    """Return whether the URL has the same server as the base URL, and a path that begins with the base's path."""
     asked, own = urlsplit(url), urlsplit(base)
     ports = {"http": 80, "https": 443}
     servers = {(each.scheme, each.hostname, each.port or ports.get(each.scheme)) for each in (asked, own)}
     return len(servers) == 1 and f"{asked.path}/".startswith(f"{own.path}/")
 
 
-async def _settles(path: str, heard: _Heard[A]) -> bool:
-    """Whether this answer also settles earlier attempts. For a batch, every item must."""
+async def _settles_earlier_attempts(path: str, heard: _AttemptResult[A]) -> bool:
+    """Return whether this response also determines the outcome of earlier attempts. For a batch, every item must do
+    so.
+    """
     if heard.reply is not None or heard.answer is None:
-        return heard.code in SETTLING
+        return heard.error_code in CONCLUSIVE_REFUSAL_CODES
     if path != "/transitions":
         return True
     lines = msgspec.json.Decoder(dict[str, Any]).decode_lines(await heard.answer.read())
     items = [item for line in lines for item in line.get("outcomes", [line])]
-    return all(item.get("success") or item.get("code") in SETTLING for item in items)
+    return all(item.get("success") or item.get("code") in CONCLUSIVE_REFUSAL_CODES for item in items)
 
 
-def _given_up(heard: _Heard[A], doubt: bool, amended: Amended) -> A:
-    """The last answer, unless it says "not applied" while an earlier attempt may have been applied."""
-    if doubt and heard.fate is not Fate.IN_DOUBT:
-        raise OutcomeUnknown(amended.own.get("idem_key", ""), heard.says)
+def _return_last_response_or_raise(heard: _AttemptResult[A], doubt: bool, amended: AmendedRequest) -> A:
+    """Return the last response, or raise the last error.
+
+    Raise ``OutcomeUnknown`` if it says "not applied" although an earlier attempt may have been applied.
+    """
+    if doubt and heard.fate is not AttemptStatus.IN_DOUBT:
+        raise OutcomeUnknown(amended.own.get("idem_key", ""), heard.error_summary)
     if heard.answer is not None:
         return heard.answer
     assert heard.error is not None
     raise heard.error
 
 
-def prefer(headers: Mapping[str, str], seconds: float) -> dict[str, str]:
-    """A ``Prefer: wait`` header, unless the caller sent one."""
+def build_prefer_header(headers: Mapping[str, str], seconds: float) -> dict[str, str]:
+    """Build a ``Prefer: wait`` header, unless the caller has sent one."""
     if any(name.lower() == "prefer" and "wait" in text.lower() for name, text in headers.items()):
         return {}
-    return {"Prefer": retry.wait_of(seconds)}
+    return {"Prefer": retry.format_prefer_wait(seconds)}
 
 
-async def window_at(session: aiohttp.ClientSession, base: str, headers: Mapping[str, str]) -> str:
-    """Ask a node for the window in force, with the credentials of the current request. Empty if no answer comes in time
-    or no window is in force."""
+async def fetch_current_window(session: aiohttp.ClientSession, base: str, headers: Mapping[str, str]) -> str:
+    """Ask a node for the current window, with the credentials of the current request.
+
+    Return an empty string after a timeout, or if there is no window.
+    """
     credentials = {name: text for name, text in headers.items() if name.lower() == "authorization"}
-    limits = aiohttp.ClientTimeout(total=ASK_SECONDS)
+    limits = aiohttp.ClientTimeout(total=WINDOW_REQUEST_TIMEOUT_SECONDS)
     url = f"{base.rstrip('/')}/windows?consistency=local"
     try:
         async with session.get(url, headers=credentials, timeout=limits, middlewares=()) as answer:
-            return window_in(answer.status, await answer.read())
+            return parse_window_id(answer.status, await answer.read())
     except (aiohttp.ClientError, TimeoutError, OSError):
         return ""
 
 
-def window_in(status: int, body: bytes) -> str:
-    """The window in an answer to ``GET /windows``; empty if there is none."""
+def parse_window_id(status: int, body: bytes) -> str:
+    """Return the window id in a response to ``GET /windows``, or an empty string if there is none."""
     try:
         found = msgspec.json.decode(body, type=dict[str, object]).get("window_id")
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         return ""
     return found if status == HTTPStatus.OK and isinstance(found, str) else ""

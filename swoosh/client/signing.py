@@ -1,6 +1,6 @@
-"""A caller's private key, and the signatures it puts on proposals, batches, facts and votes.
+"""Holds a caller's private key, and signs proposals, batches, facts and votes with it.
 
-Keys are Ed25519, kept as PKCS #8 PEM without passphrase. The bytes that are signed are defined in swoosh/signing.py;
+Keys are Ed25519, stored as PKCS #8 PEM without a passphrase. swoosh/signing.py defines the bytes that are signed, and
 this module must never build a preimage of its own.
 """
 
@@ -24,30 +24,33 @@ from swoosh.client.answers import Invalid
 
 
 class Key:
-    """An identity that signs. ``principal`` is what the cluster calls it: ``hmmm:pubkey:ed25519:<64 hex>``."""
+    """Holds a private key that signs requests.
+
+    ``principal`` is its name in the cluster: ``hmmm:pubkey:ed25519:<64 hex>``.
+    """
 
     __slots__ = ("_private", "principal")
 
     def __init__(self, private: Ed25519PrivateKey) -> None:
         self._private = private
-        self.principal = principal.name_of(private.public_key().public_bytes_raw())
+        self.principal = principal.format_principal(private.public_key().public_bytes_raw())
 
     @classmethod
     def generate(cls) -> Key:
-        """A new key, drawn by the cryptography library."""
+        """Generate a random key with the cryptography library."""
         return cls(Ed25519PrivateKey.generate())
 
     @classmethod
     def from_seed(cls, seed: bytes) -> Key:
-        """The key of 32 secret bytes (RFC 8032 §5.1.5), for tests and simulations that repeat themselves."""
+        """Derive a key from 32 secret bytes (RFC 8032 §5.1.5), for repeatable tests and simulations."""
         return cls(Ed25519PrivateKey.from_private_bytes(seed))
 
     @classmethod
     def from_pem(cls, pem: bytes) -> Key:
-        """The key of a PKCS #8 PEM text.
+        """Parse a key from PKCS #8 PEM text.
 
         Raises:
-            Invalid: not an unencrypted Ed25519 private key.
+            Invalid: the text is not an unencrypted Ed25519 private key.
         """
         try:
             private = load_pem_private_key(pem, password=None)
@@ -59,7 +62,7 @@ class Key:
 
     @classmethod
     def load(cls, path: Path | str) -> Key:
-        """The key in a PEM file.
+        """Load a key from a PEM file.
 
         Raises:
             OSError: the file cannot be read.
@@ -71,35 +74,35 @@ class Key:
             raise Invalid(f"{path}: {error}") from None
 
     def pem(self) -> bytes:
-        """PKCS #8 PEM, unencrypted: write it to a file of mode 0600."""
+        """Return the key as unencrypted PKCS #8 PEM. Write it only to a file with mode 0600."""
         return self._private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
     def sign_proposal(self, proposal: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
-        """The object with its signature."""
-        return {**proposal, "signature": self._sign(signing.proposal_preimage(proposal, cluster_id))}
+        """Return a copy of the proposal with its signature added."""
+        return {**proposal, "signature": self._sign_bytes(signing.proposal_preimage(proposal, cluster_id))}
 
     def sign_fact(self, fact: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
-        """The fact with its signature."""
-        return {**fact, "signature": self._sign(signing.fact_preimage(fact, cluster_id))}
+        """Return a copy of the fact with its signature added."""
+        return {**fact, "signature": self._sign_bytes(signing.build_fact_preimage(fact, cluster_id))}
 
     def sign_order(self, order: Mapping[str, Any], cluster_id: str) -> dict[str, Any]:
-        """An admin's order to one node with its signature."""
-        return {**order, "signature": self._sign(signing.order_preimage(order, cluster_id))}
+        """Return a copy of an admin's order to one node with its signature added."""
+        return {**order, "signature": self._sign_bytes(signing.build_order_preimage(order, cluster_id))}
 
     def sign_batch(self, proposals: list[dict[str, Any]], cluster_id: str) -> dict[str, Any]:
-        """The body of ``POST /transitions`` in which one signature covers all proposals and their order."""
-        signature = self._sign(signing.batch_preimage(proposals, cluster_id))
+        """Build the body of ``POST /transitions``, in which one signature covers all proposals and their order."""
+        signature = self._sign_bytes(signing.build_batch_preimage(proposals, cluster_id))
         return {"proposals": proposals, "signer": self.principal, "signature": signature}
 
     def sign_vote(
         self, cluster_id: str, project: str, election: int, member_set_hash: str, vote: str = "approve"
     ) -> str:
-        """An elector's vote on exactly this member set of this election."""
-        return self._sign(signing.vote_preimage(cluster_id, project, election, member_set_hash, vote))
+        """Sign an elector's vote on exactly this set of members in this election."""
+        return self._sign_bytes(signing.vote_preimage(cluster_id, project, election, member_set_hash, vote))
 
     def sign_statement(self, statement: bytes) -> str:
-        """The signature of a statement for a receipt; see ``swoosh.statements``."""
+        """Sign a statement for a receipt (see ``swoosh.statements``)."""
         return statements.sign(self._private, statement)
 
-    def _sign(self, data: bytes) -> str:
+    def _sign_bytes(self, data: bytes) -> str:
         return signing.sign(self._private, data)

@@ -1,10 +1,10 @@
-"""The client for programs without asyncio.
+"""Provides the client for programs without asyncio.
 
     with SyncClient(["http://127.0.0.1:8101"], key=Key.load(path)) as client:
-        outcome = client.propose("PROJECT_CREATED", inputs={"brief": "Map the sky"}, project="atlas")
+    outcome = client.propose("PROJECT_CREATED", inputs={"brief": "Map the sky"}, project="atlas")
 
-One thread runs an event loop for ``Client``, and each method waits for its result there. So any thread may call it,
-also one in which a loop runs already, as in a notebook. A forked process gets a thread of its own.
+One thread runs an event loop for ``Client``, and each method waits for its result from there. So any thread may call
+it, even one that already runs a loop, as in a notebook. A forked process gets a thread of its own.
 """
 
 from __future__ import annotations
@@ -27,12 +27,14 @@ from swoosh.client.transport import left_to_parent
 
 P = ParamSpec("P")
 T = TypeVar("T")
-_END: Any = object()
-LOOK_SECONDS = 1.0
-"""How often a call that waits looks whether its thread still runs."""
+_END_OF_ITERATION: Any = object()
+THREAD_CHECK_INTERVAL_SECONDS = 1.0
+"""A waiting call checks this often whether the event loop's thread is still alive."""
 
 
-def _waits(method: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[SyncClient, P], T]:
+def _make_blocking_method(
+    method: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[SyncClient, P], T]:
     @functools.wraps(method)
     def call(self: SyncClient, /, *arguments: P.args, **options: P.kwargs) -> T:
         return self.wait(method(self.client, *arguments, **options))
@@ -40,7 +42,7 @@ def _waits(method: Callable[Concatenate[Client, P], Coroutine[Any, Any, T]]) -> 
     return call
 
 
-def _iterates(
+def _make_blocking_iterator(
     method: Callable[Concatenate[Client, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[SyncClient, P], Iterator[T]]:
     @functools.wraps(method)
@@ -48,10 +50,10 @@ def _iterates(
         found: Any = method(self.client, *arguments, **options)
 
         async def following() -> T:
-            return await anext(found, _END)
+            return await anext(found, _END_OF_ITERATION)
 
         try:
-            while (item := self.wait(following())) is not _END:
+            while (item := self.wait(following())) is not _END_OF_ITERATION:
                 yield item
         finally:
             # Closing the client ended this too, and after an interruption it is ending already.
@@ -62,24 +64,24 @@ def _iterates(
 
 
 class SyncClient:
-    """``Client`` with methods that wait. Takes the same arguments."""
+    """Wraps ``Client`` with blocking methods, and takes the same arguments."""
 
     def __init__(self, endpoints: Sequence[str], **options: Any) -> None:
         self.client = Client(endpoints, **options)
-        self._start()
+        self._start_loop_thread()
         _open_clients.add(self)
 
-    def _start(self) -> None:
+    def _start_loop_thread(self) -> None:
         # Unlike epoll, poll has nothing in the kernel that a forked process would share.
         selector = getattr(selectors, "PollSelector", selectors.DefaultSelector)()
         self._loop = asyncio.SelectorEventLoop(selector)
         self._thread = threading.Thread(target=self._loop.run_forever, name="swoosh-client", daemon=True)
         self._thread.start()
 
-    def _start_in_child(self) -> None:
-        """A fork copies no threads."""
+    def _restart_after_fork(self) -> None:
+        """Start a new event loop and thread in a forked process, because a fork copies no threads."""
         left_to_parent.append(self._loop)
-        self._start()
+        self._start_loop_thread()
 
     def __enter__(self) -> Self:
         return self
@@ -94,25 +96,25 @@ class SyncClient:
         if self._loop.is_closed():
             return
         _open_clients.discard(self)
-        self.wait(self._close())
+        self.wait(self._cancel_tasks_and_close())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
 
-    async def _close(self) -> None:
+    async def _cancel_tasks_and_close(self) -> None:
         for task in asyncio.all_tasks() - {asyncio.current_task()}:
             task.cancel()
         await asyncio.get_running_loop().shutdown_asyncgens()
         await self.client.close()
 
     def wait(self, work: Coroutine[Any, Any, T]) -> T:
-        """The result of a coroutine of ``client``. An interruption cancels it."""
+        """Run a coroutine of ``client`` and return its result. An interruption cancels it."""
         if self._loop.is_closed():
             work.close()
             raise ClientError("the client is closed; make a new one")
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
-            while not futures.wait([future], LOOK_SECONDS).done:
+            while not futures.wait([future], THREAD_CHECK_INTERVAL_SECONDS).done:
                 if not self._thread.is_alive():
                     raise futures.CancelledError
             return future.result()
@@ -124,44 +126,44 @@ class SyncClient:
 
     @property
     def principal(self) -> str:
-        """The principal that signs."""
+        """Return the principal of the signing key."""
         return self.client.principal
 
     def new_key(self, project: str, transition: str, window_id: str = "") -> str:
-        """As ``Client.new_key``."""
+        """Generate an idempotency key, as ``Client.new_key`` does."""
         return self.client.new_key(project, transition, window_id)
 
     def sign_statement(self, statement: bytes) -> str:
-        """As ``Client.sign_statement``."""
+        """Sign a statement for a receipt, as ``Client.sign_statement`` does."""
         return self.client.sign_statement(statement)
 
-    propose = _waits(Client.propose)
-    batch = _waits(Client.batch)
-    fact = _waits(Client.fact)
-    state = _waits(Client.state)
-    ready = _waits(Client.ready)
-    announce = _waits(Client.announce)
-    message = _waits(Client.message)
-    order = _waits(Client.order)
-    signed_order = _waits(Client.signed_order)
-    windows = _waits(Client.windows)
-    recorded = _waits(Client.recorded)
-    health = _waits(Client.health)
-    wal = _iterates(Client.wal)
-    watch = _iterates(Client.watch)
+    propose = _make_blocking_method(Client.propose)
+    batch = _make_blocking_method(Client.batch)
+    fact = _make_blocking_method(Client.fact)
+    state = _make_blocking_method(Client.state)
+    ready = _make_blocking_method(Client.ready)
+    announce = _make_blocking_method(Client.announce)
+    message = _make_blocking_method(Client.message)
+    order = _make_blocking_method(Client.order)
+    signed_order = _make_blocking_method(Client.signed_order)
+    windows = _make_blocking_method(Client.windows)
+    recorded = _make_blocking_method(Client.recorded)
+    health = _make_blocking_method(Client.health)
+    wal = _make_blocking_iterator(Client.wal)
+    watch = _make_blocking_iterator(Client.watch)
 
     def get(self, path: str, **query: str) -> Any:
-        """As ``Client.get``."""
+        """Read the JSON of any route, as ``Client.get`` does."""
         return self.wait(self.client.get(path, **query))
 
 
 _open_clients: WeakSet[SyncClient] = WeakSet()
 
 
-def _start_all_in_child() -> None:
+def _restart_clients_after_fork() -> None:
     for each in tuple(_open_clients):
-        each._start_in_child()
+        each._restart_after_fork()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_start_all_in_child)
+    os.register_at_fork(after_in_child=_restart_clients_after_fork)

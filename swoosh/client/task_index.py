@@ -1,7 +1,7 @@
-"""Lists of a board's tasks, so that a question such as "what can begin?" need not look at every task.
+"""Indexes a board's tasks, so that a query such as "which tasks can start?" need not scan every task.
 
-An index never changes. ``with_changes`` makes the next one: it examines the changed tasks and those that wait for them,
-and shares all lists that stay the same.
+An index is immutable. ``with_changes`` builds the next one: it examines only the changed tasks and their dependents,
+and shares all unchanged lists.
 """
 
 from __future__ import annotations
@@ -18,94 +18,107 @@ from typing import Any
 from swoosh.client import task_order
 from swoosh.state import BoardTask
 
-CHANGES_KEPT = 64
-LISTED_STATES = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
-"""The order in which states are shown to a person: those first that need somebody."""
+CHANGE_HISTORY_LENGTH = 64
+STATE_DISPLAY_ORDER = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
+"""States are shown in this order, beginning with those that need a person's attention."""
 
 
-class Group(Enum):
-    """The lists of an index, besides one for each state."""
+class TaskGroup(Enum):
+    """Names the lists that an index has in addition to one list for each state."""
 
     UNFINISHED = auto()
     ACTIVE = auto()
-    """Unfinished, and not open."""
+    """The task is unfinished and not open."""
     READY = auto()
-    """Open, and it waits for no other task."""
+    """The task is open and waits for no other task."""
     WAITING = auto()
-    """Ready, and with a ``wait`` from its last attempt."""
+    """The task is ready, and has a ``wait`` from its last attempt."""
     CONFLICTED = auto()
-    """Unfinished, and with ``conflicts``."""
+    """The task is unfinished and has ``conflicts``."""
     FAILED = auto()
-    """Ready, and with ``failures``."""
+    """The task is ready and has ``failures``."""
     REMOVED = auto()
-    """Removed after the retention period. Such a task is in no other list, not even that of its state."""
+    """The task was removed after the retention period. It is in no other list, not even that of its state."""
 
 
-_Key = str | Group | tuple[str, ...]
-"""Names a list: a state, a group, or the sorted labels of tasks that are ready."""
+_IndexKey = str | TaskGroup | tuple[str, ...]
+"""Identifies a list of the index by a state, a group, or the sorted labels of ready tasks."""
 
 
 @dataclass(frozen=True, slots=True)
-class Totals:
-    """How many tasks of a board are in each state, and how many are finished. The ``removed`` ones are among the
-    ``finished``, but not in ``counts``."""
+class TaskCounts:
+    """Counts a board's tasks in each state, and its finished tasks.
+
+    The ``removed`` tasks are included in ``finished``, but not in ``counts``.
+    """
 
     counts: Mapping[str, int]
     finished: int
     removed: int = 0
 
     @property
-    def finished_kept(self) -> int:
-        """How many finished tasks are not removed."""
+    def retained_finished_count(self) -> int:
+        """Return the number of finished tasks that have not been removed."""
         return self.finished - self.removed
 
 
 @dataclass(frozen=True, slots=True)
 class TaskIndex:
-    """The tasks of each state and group, in the order in which they were added. Callers must not change the lists."""
+    """Lists the tasks of each state and group, in the order in which they were added.
 
-    _lists: Mapping[_Key, list[str]] = field(default_factory=dict)
+    Callers must not modify the lists.
+    """
+
+    _lists: Mapping[_IndexKey, list[str]] = field(default_factory=dict)
     _positions: Mapping[str, int] = field(default_factory=dict)
     _dependents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """For each task, those that have or had it in ``after``."""
+    """Maps each task to the tasks that have or had it in ``after``."""
     _changes: tuple[list[str], ...] = ()
-    """The changed tasks of each of the latest calls of ``with_changes`` that have led to this index."""
-    _ranks: dict[str, task_order.Rank] = field(default_factory=dict, compare=False)
-    """Is filled by the first call of ``ranks``, and passed on to the next index if the order stays the same."""
+    """Lists the changed tasks of each recent call of ``with_changes`` that led to this index."""
+    _ranks: dict[str, task_order.TaskRank] = field(default_factory=dict, compare=False)
+    """Caches the ranks once they are first requested. They are passed on to the next index if the order stays the
+    same.
+    """
 
-    def names(self, key: _Key) -> Sequence[str]:
-        """The tasks of one state or group."""
+    def get_task_names(self, key: _IndexKey) -> Sequence[str]:
+        """Return the names of the tasks in one state or group."""
         return self._lists.get(key, ())
 
-    def in_states(self, states: Iterable[str]) -> list[str]:
-        """A new list of the tasks in these states."""
+    def list_tasks_in_states(self, states: Iterable[str]) -> list[str]:
+        """Return a new list with the names of the tasks in these states."""
         lists = [self._lists[state] for state in dict.fromkeys(states) if self._lists.get(state)]
         return list(lists[0]) if len(lists) == 1 else sorted(chain(*lists), key=self._positions.__getitem__)
 
     @property
-    def ready_by_labels(self) -> dict[tuple[str, ...], Sequence[str]]:
-        """The ready tasks that have labels, by their sorted labels."""
+    def ready_tasks_by_labels(self) -> dict[tuple[str, ...], Sequence[str]]:
+        """Return the ready tasks that have labels, grouped by their sorted labels."""
         return {key: names for key, names in self._lists.items() if isinstance(key, tuple) and names}
 
-    def ranks(self, tasks: Mapping[str, BoardTask]) -> Mapping[str, task_order.Rank]:
-        """The rank of each unfinished one of the indexed ``tasks``. The lowest should begin first."""
+    def get_ranks(self, tasks: Mapping[str, BoardTask]) -> Mapping[str, task_order.TaskRank]:
+        """Return the rank of each unfinished task among the indexed ``tasks``.
+
+        The task with the lowest rank should start first.
+        """
         if not self._ranks:
-            self._ranks.update(task_order.ranks(tasks, self.names(Group.UNFINISHED)))
+            self._ranks.update(task_order.rank_tasks(tasks, self.get_task_names(TaskGroup.UNFINISHED)))
         return self._ranks
 
-    def dependents(self, name: str) -> Sequence[str]:
-        """The tasks that have this one in ``after``, or had it there."""
+    def get_dependents(self, name: str) -> Sequence[str]:
+        """Return the tasks that have, or once had, this task in ``after``."""
         return self._dependents.get(name, ())
 
     @property
-    def totals(self) -> Totals:
-        """The numbers of the indexed tasks."""
+    def totals(self) -> TaskCounts:
+        """Return how many indexed tasks are in each state, finished and removed."""
         counts = {key: len(names) for key, names in self._lists.items() if isinstance(key, str)}
-        finished = len(self._positions) - len(self.names(Group.UNFINISHED))
-        return Totals(counts, finished, len(self.names(Group.REMOVED)))
+        finished = len(self._positions) - len(self.get_task_names(TaskGroup.UNFINISHED))
+        return TaskCounts(counts, finished, len(self.get_task_names(TaskGroup.REMOVED)))
 
-    def changed_since(self, older: TaskIndex) -> list[str] | None:
-        """The tasks that have changed since an index from which this one was made; None if that is not known."""
+    def list_changed_since(self, older: TaskIndex) -> list[str] | None:
+        """List the tasks that have changed since an older index from which this one was derived.
+
+        Return None if that is unknown.
+        """
         for place, names in enumerate(self._changes):
             if older._changes and names is older._changes[-1]:
                 return list(chain(*self._changes[place + 1 :]))
@@ -114,35 +127,39 @@ class TaskIndex:
     def with_changes(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
     ) -> TaskIndex:
-        """The index of ``after``, if this is the one of ``before``. New tasks are added in the order of ``changed``."""
+        """Build the index of ``after`` from this index of ``before``. New tasks are added in the order of
+        ``changed``.
+        """
         positions = self._positions
         if added := [name for name in changed if name not in before]:
             positions = {**positions, **{name: place for place, name in enumerate(added, len(positions))}}
-        dependents = self._with_dependencies(before, after, changed)
+        dependents = self._extend_dependents(before, after, changed)
         affected = dict.fromkeys(changed)
         for name in changed:
-            if name in before and _for_dependents(before[name]) != _for_dependents(after[name]):
+            if name in before and _get_blocking_fields(before[name]) != _get_blocking_fields(after[name]):
                 affected.update(dict.fromkeys(dependents.get(name, ())))
 
-        copies: dict[_Key, list[str]] = {}
+        copies: dict[_IndexKey, list[str]] = {}
 
-        def copy_of(key: _Key) -> list[str]:
-            return copies[key] if key in copies else copies.setdefault(key, list(self.names(key)))
+        def copy_of(key: _IndexKey) -> list[str]:
+            return copies[key] if key in copies else copies.setdefault(key, list(self.get_task_names(key)))
 
         for name in affected:
-            old = set(_keys(before[name], before)) if name in before else set()
-            new = set(_keys(after[name], after))
+            old = set(_iter_index_keys(before[name], before)) if name in before else set()
+            new = set(_iter_index_keys(after[name], after))
             for names in map(copy_of, old - new):
                 del names[bisect_left(names, positions[name], key=positions.__getitem__)]
             for names in map(copy_of, new - old):
                 insort(names, name, key=positions.__getitem__)
-        changes = (*self._changes[1 - CHANGES_KEPT :], list(changed))
-        is_same_order = self._ranks and all(task_order.keeps_order(before.get(n), after[n], after) for n in changed)
+        changes = (*self._changes[1 - CHANGE_HISTORY_LENGTH :], list(changed))
+        is_same_order = self._ranks and all(
+            task_order.preserves_task_order(before.get(n), after[n], after) for n in changed
+        )
         return TaskIndex(
             {**self._lists, **copies}, positions, dependents, changes, self._ranks if is_same_order else {}
         )
 
-    def _with_dependencies(
+    def _extend_dependents(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
     ) -> Mapping[str, tuple[str, ...]]:
         new: dict[str, list[str]] = {}
@@ -156,32 +173,35 @@ class TaskIndex:
         )
 
 
-def _for_dependents(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
-    """All of a task that decides whether others wait for it."""
+def _get_blocking_fields(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
+    """Return the fields of a task that determine whether other tasks wait for it."""
     return task.is_finished, task.stack
 
 
-def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_Key]:
-    """The lists that have this task. In an excerpt of a board, a task that it needs may be missing."""
-    yield Group.REMOVED if task.removed else task.state
+def _iter_index_keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_IndexKey]:
+    """Yield the keys of the lists that contain this task.
+
+    In an excerpt of a board, one of its dependencies may be missing.
+    """
+    yield TaskGroup.REMOVED if task.removed else task.state
     if task.is_finished:
         return
-    yield Group.UNFINISHED
+    yield TaskGroup.UNFINISHED
     if task.conflicts:
-        yield Group.CONFLICTED
+        yield TaskGroup.CONFLICTED
     if task.state != "OPEN":
-        yield Group.ACTIVE
-    elif not task.after or (all(name in tasks for name in task.after) and not task.waits_for(tasks)):
-        yield Group.READY
+        yield TaskGroup.ACTIVE
+    elif not task.after or (all(name in tasks for name in task.after) and not task.list_blocking_dependencies(tasks)):
+        yield TaskGroup.READY
         if task.wait:
-            yield Group.WAITING
+            yield TaskGroup.WAITING
         if task.failures:
-            yield Group.FAILED
+            yield TaskGroup.FAILED
         if task.labels:
             yield tuple(sorted(set(task.labels)))
 
 
-def _drops_index(method: Callable[..., Any]) -> Any:
+def _wrap_to_drop_index(method: Callable[..., Any]) -> Any:
     @wraps(method)
     def changing(self: IndexedTasks, /, *arguments: Any, **named: Any) -> Any:
         self.index = self.totals = None
@@ -191,72 +211,82 @@ def _drops_index(method: Callable[..., Any]) -> Any:
 
 
 class IndexedTasks(dict[str, BoardTask]):
-    """A dict of tasks that carries its index. A caller may change it like any dict, and it then loses the index."""
+    """Stores tasks as a dict together with their index. A caller may modify it like any dict, which discards the
+    index.
+    """
 
     index: TaskIndex | None = None
-    totals: Totals | None = None
-    """The numbers of the whole board, if this is an excerpt."""
+    totals: TaskCounts | None = None
+    """Holds the task counts of the whole board, if this is an excerpt."""
 
     @classmethod
-    def of(cls, tasks: Mapping[str, BoardTask]) -> IndexedTasks:
-        """A copy of the tasks, with an index."""
+    def from_tasks(cls, tasks: Mapping[str, BoardTask]) -> IndexedTasks:
+        """Copy the tasks and attach an index to the copy."""
         made = cls(tasks)
-        made.index = index_of(tasks)
+        made.index = get_task_index(tasks)
         return made
 
     def with_changes(self, changed: Mapping[str, BoardTask]) -> IndexedTasks:
-        """A copy in which these tasks are replaced, or added at the end."""
+        """Return a copy in which the changed tasks are replaced, or added at the end if they are new."""
         made = IndexedTasks(self)
         made.update(changed)
-        made.index = index_of(self).with_changes(self, made, list(changed))
+        made.index = get_task_index(self).with_changes(self, made, list(changed))
         return made
 
-    __setitem__ = _drops_index(dict.__setitem__)
-    __delitem__ = _drops_index(dict.__delitem__)
-    __ior__ = _drops_index(dict.__ior__)
-    clear = _drops_index(dict.clear)
-    pop = _drops_index(dict.pop)
-    popitem = _drops_index(dict.popitem)
-    setdefault = _drops_index(dict.setdefault)
-    update = _drops_index(dict.update)
+    __setitem__ = _wrap_to_drop_index(dict.__setitem__)
+    __delitem__ = _wrap_to_drop_index(dict.__delitem__)
+    __ior__ = _wrap_to_drop_index(dict.__ior__)
+    clear = _wrap_to_drop_index(dict.clear)
+    pop = _wrap_to_drop_index(dict.pop)
+    popitem = _wrap_to_drop_index(dict.popitem)
+    setdefault = _wrap_to_drop_index(dict.setdefault)
+    update = _wrap_to_drop_index(dict.update)
 
 
-def index_of(tasks: Mapping[str, BoardTask]) -> TaskIndex:
-    """The index that the tasks carry, or else a new one, for which every task is examined."""
+def get_task_index(tasks: Mapping[str, BoardTask]) -> TaskIndex:
+    """Return the index attached to the tasks. If there is none, build one by scanning every task."""
     if isinstance(tasks, IndexedTasks) and tasks.index is not None:
         return tasks.index
     return TaskIndex().with_changes({}, tasks, list(tasks))
 
 
-def best_first(tasks: Mapping[str, BoardTask], names: Iterable[str]) -> list[str]:
-    """Some unfinished ones of these tasks, in the order in which they should begin."""
-    return sorted(names, key=index_of(tasks).ranks(tasks).__getitem__)
+def sort_by_rank(tasks: Mapping[str, BoardTask], names: Iterable[str]) -> list[str]:
+    """Sort the names of unfinished tasks into the order in which the tasks should start."""
+    return sorted(names, key=get_task_index(tasks).get_ranks(tasks).__getitem__)
 
 
-def open_in_order(tasks: Mapping[str, BoardTask]) -> list[str]:
-    """The open tasks for a person: those that can begin, the best first, and then those that wait for others."""
-    index = index_of(tasks)
-    ready = index.names(Group.READY)
-    return [*best_first(tasks, ready), *best_first(tasks, filterfalse(set(ready).__contains__, index.names("OPEN")))]
+def list_open_tasks_by_rank(tasks: Mapping[str, BoardTask]) -> list[str]:
+    """List the open tasks for display, sorted by rank: first those that can start, and then those that wait for
+    other tasks.
+    """
+    index = get_task_index(tasks)
+    ready = index.get_task_names(TaskGroup.READY)
+    return [
+        *sort_by_rank(tasks, ready),
+        *sort_by_rank(tasks, filterfalse(set(ready).__contains__, index.get_task_names("OPEN"))),
+    ]
 
 
-def first_in_state(tasks: Mapping[str, BoardTask], state: str, count: int) -> Sequence[str]:
-    """The first tasks of a state for a person. Merged and dropped ones come newest first."""
-    names = index_of(tasks).names(state)
+def list_first_tasks_in_state(tasks: Mapping[str, BoardTask], state: str, count: int) -> Sequence[str]:
+    """List the first ``count`` tasks of a state for display. Merged and dropped tasks are listed newest first."""
+    names = get_task_index(tasks).get_task_names(state)
     if state in ("MERGED", "DROPPED"):
         return nsmallest(count, reversed(names), key=lambda name: (-tasks[name].since_ms, name))
-    return (open_in_order(tasks) if state == "OPEN" and count else names)[:count]
+    return (list_open_tasks_by_rank(tasks) if state == "OPEN" and count else names)[:count]
 
 
-def changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
-    """The tasks that are new or different in ``after``. Of two recent reads of one view, only these are examined."""
+def find_changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
+    """Find the tasks that are new or different in ``after``.
+
+    For two recent reads of one cached board, only those tasks are examined.
+    """
     old, new = (tasks.index if isinstance(tasks, IndexedTasks) else None for tasks in (before, after))
-    names = new.changed_since(old) if old and new else None
+    names = new.list_changed_since(old) if old and new else None
     return {name: after[name] for name in (after if names is None else names) if before.get(name) != after[name]}
 
 
-def totals_of(tasks: Mapping[str, BoardTask]) -> Totals:
-    """The numbers of the board that these tasks are, or are an excerpt of."""
+def count_board_tasks(tasks: Mapping[str, BoardTask]) -> TaskCounts:
+    """Return the task counts of the whole board, even if ``tasks`` is only an excerpt of it."""
     if isinstance(tasks, IndexedTasks) and tasks.totals is not None:
         return tasks.totals
-    return index_of(tasks).totals
+    return get_task_index(tasks).totals

@@ -1,10 +1,10 @@
-"""The order in which the unfinished tasks of a board should begin.
+"""Computes the order in which the unfinished tasks of a board should start.
 
-1. By priority. A task is as urgent as the most urgent task that waits for it, directly or through others.
-2. By the length of the longest chain of tasks that wait for it, since that chain decides when all is done.
-3. By ``effective_order``: as in the plan, or else as they were added.
+1. Priority comes first. A task is as urgent as the most urgent task that waits for it, directly or indirectly.
+2. Next is the length of the longest chain of tasks that wait for it, since that chain determines when all work is done.
+3. Last is ``effective_order``, which is the order in the plan, or else the order of addition.
 
-Computing this examines every unfinished task. So an index keeps the result until a change can affect it.
+Computing this examines every unfinished task, so an index caches the result until a change can affect it.
 """
 
 from __future__ import annotations
@@ -17,16 +17,18 @@ from typing import NamedTuple
 from swoosh.state import BoardTask
 
 
-class Rank(NamedTuple):
-    """A task's ``place`` in that order, and the ``priority`` and the length of the ``chain`` that it follows from."""
+class TaskRank(NamedTuple):
+    """Holds a task's ``place`` in the start order, and the ``priority`` and dependency ``chain`` length that
+    determine it.
+    """
 
     place: int
     priority: int
     chain: int
 
 
-def ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, Rank]:
-    """The rank of each unfinished task. It takes linear time, apart from the sorting."""
+def rank_tasks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, TaskRank]:
+    """Compute the rank of each unfinished task. It takes linear time, apart from the sorting."""
     priorities = {name: tasks[name].effective_priority for name in unfinished}
     lengths = dict.fromkeys(priorities, 1)
     dependents_left = Counter(chain.from_iterable(tasks[name].after for name in priorities))
@@ -40,11 +42,13 @@ def ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str
             if not dependents_left[needed]:
                 settled.append(needed)
     order = sorted(priorities, key=lambda name: (priorities[name], -lengths[name], tasks[name].effective_order))
-    return {name: Rank(place, priorities[name], lengths[name]) for place, name in enumerate(order)}
+    return {name: TaskRank(place, priorities[name], lengths[name]) for place, name in enumerate(order)}
 
 
-def keeps_order(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-    """Whether this change of a task leaves the order of all others as it is. Claims, reviews and merges do."""
+def preserves_task_order(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether this change to a task leaves the order of all other tasks the same. Claims, reviews and merges
+    do.
+    """
     if old is None or (old.after, old.priority, old.order) != (new.after, new.priority, new.order):
         return False
     if old.is_finished == new.is_finished:

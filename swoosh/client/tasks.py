@@ -18,10 +18,18 @@ import msgspec
 
 from swoosh import statements
 from swoosh.board_council import BoardCouncil
-from swoosh.client.answers import Outcome, Refused, Rejected, Stamped, State
-from swoosh.client.board_view import BoardView, in_order_of_addition
-from swoosh.client.client import AT_ONCE, Client
-from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, first_in_state, index_of, totals_of
+from swoosh.client.answers import Outcome, Refused, Rejected, ResponseWithHlc, State
+from swoosh.client.board_view import BoardCache, sort_by_task_number
+from swoosh.client.client import RESYNC_EVENT_ID, Client
+from swoosh.client.task_index import (
+    STATE_DISPLAY_ORDER,
+    IndexedTasks,
+    TaskCounts,
+    TaskGroup,
+    count_board_tasks,
+    get_task_index,
+    list_first_tasks_in_state,
+)
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
@@ -46,14 +54,17 @@ from swoosh.state import (
     Usage,
 )
 
-QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
-"""Changes of the board that give nobody anything to do."""
-HOLDS = ("Lifecycle", "Policy", "Control")
-"""The regions that ``held`` needs."""
+PROGRESS_ONLY_TRANSITIONS = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
+"""These transitions change the board, but give nobody new work to do."""
+HOLD_REGIONS = ("Lifecycle", "Policy", "Control")
+"""Lists the regions of the state that ``explain_project_hold`` reads."""
 
 
-def held(project: State | None) -> tuple[str, str]:
-    """Why a project takes no steps now, and who can change that: nobody, if it has ended. Both are empty if it does."""
+def explain_project_hold(project: State | None) -> tuple[str, str]:
+    """Return why the project accepts no transitions now, and who can change that.
+
+    The second text is empty if the project has ended. Both are empty if it accepts transitions.
+    """
     if project is None:
         return "there is no such project", "its creator"
     regions = project.projection
@@ -73,7 +84,7 @@ class _RulesAndTasks(NamedTuple):
     tasks: dict[str, BoardTask]
 
 
-class Seen(_RulesAndTasks):
+class BoardSnapshot(_RulesAndTasks):
     """The board as it was read: the rules, and the tasks by id in the order in which they were added.
 
     Later reads do not change it. The dict is the caller's own, but the tasks in it are shared and must not be changed.
@@ -92,60 +103,71 @@ class Seen(_RulesAndTasks):
 
     @property
     def ready(self) -> list[str]:
-        """The tasks that an agent can claim now."""
-        return list(index_of(self.tasks).names(Group.READY))
+        """Return the ids of the tasks that an agent can claim now."""
+        return list(get_task_index(self.tasks).get_task_names(TaskGroup.READY))
 
     @property
     def unfinished(self) -> list[str]:
-        """The tasks to which something can still happen."""
-        return list(index_of(self.tasks).names(Group.UNFINISHED))
+        """Return the ids of the tasks that are not finished yet."""
+        return list(get_task_index(self.tasks).get_task_names(TaskGroup.UNFINISHED))
 
     @property
     def active(self) -> list[str]:
-        """The unfinished tasks that are not open: claimed, in review, waiting to be merged, or stuck."""
-        return list(index_of(self.tasks).names(Group.ACTIVE))
+        """Return the ids of the unfinished tasks that are not open: claimed, in review, waiting to be merged, or
+        stuck.
+        """
+        return list(get_task_index(self.tasks).get_task_names(TaskGroup.ACTIVE))
 
     @property
     def removed(self) -> list[str]:
-        """The finished tasks of which only the ids, outcomes and commits are left."""
-        return list(index_of(self.tasks).names(Group.REMOVED))
+        """Return the ids of the finished tasks that retention has reduced to their ids, outcomes and commits."""
+        return list(get_task_index(self.tasks).get_task_names(TaskGroup.REMOVED))
 
-    def in_state(self, *states: str) -> list[str]:
-        """The tasks in one of these states."""
-        return index_of(self.tasks).in_states(states)
+    def list_in_states(self, *states: str) -> list[str]:
+        """List the ids of the tasks that are in one of these states."""
+        return get_task_index(self.tasks).list_tasks_in_states(states)
 
-    def count_in(self, *states: str) -> int:
-        """How many tasks are in one of these states. An excerpt gives the number of the whole board."""
+    def count_in_states(self, *states: str) -> int:
+        """Count the tasks that are in one of these states. An excerpt gives the count for the whole board."""
         counts = self.totals.counts
         return sum(counts.get(state, 0) for state in set(states))
 
     @property
-    def totals(self) -> Totals:
-        """How many tasks are in each state, and how many are finished. An excerpt has the numbers of its board."""
-        return totals_of(self.tasks)
+    def totals(self) -> TaskCounts:
+        """Return how many tasks are in each state, and how many are finished.
+
+        An excerpt gives the counts for the whole board.
+        """
+        return count_board_tasks(self.tasks)
 
 
-class Snapshot(NamedTuple):
-    """All that the log knows of a project's tasks at one moment. Some of the ``pools`` may have expired."""
+class FullBoardSnapshot(NamedTuple):
+    """Holds a project's board, merge queue, usage and agent pools at one moment.
 
-    board: Seen
+    Some of the ``pools`` may have expired.
+    """
+
+    board: BoardSnapshot
     queue: MergeQueue
     usage: ProjectUsage
     pools: Mapping[str, AgentPool] = {}
 
 
-class Excerpt(NamedTuple):
-    """A part of a board. ``board`` has the tasks in ``shown``, and the others that explain why those wait."""
+class BoardExcerpt(NamedTuple):
+    """Holds a part of a board.
 
-    board: Seen
+    ``board`` has the tasks in ``shown``, and the other tasks that explain why those are waiting.
+    """
+
+    board: BoardSnapshot
     shown: list[str]
     queue: MergeQueue
     usage: ProjectUsage = ProjectUsage()
     pools: Mapping[str, AgentPool] = {}
 
 
-class _ExcerptAnswer(Stamped, frozen=True):
-    """An answer to ``GET /board/excerpt``."""
+class _ExcerptResponse(ResponseWithHlc, frozen=True):
+    """Holds the response to ``GET /board/excerpt``."""
 
     rules: TaskRules
     tasks: dict[str, BoardTask]
@@ -160,11 +182,11 @@ class _ExcerptAnswer(Stamped, frozen=True):
 
 
 class Report(NamedTuple):
-    """What an agent says about one attempt; ``swoosh.state.Attempt`` explains the members. It needs statechart 5.
+    """Holds an agent's report on one attempt. ``swoosh.state.Attempt`` explains the fields. It needs statechart 5.
 
     ``number`` is the task's ``claims`` after the claim. An agent that reports ``wrote=False`` has changed nothing, and
-    so may still review the task later. One that says how many ``messages`` it has had cannot submit while there are
-    more.
+    so may still review the task later. An agent that reports how many ``messages`` it has received cannot submit while
+    there are unread ones.
     """
 
     number: int
@@ -177,12 +199,12 @@ class Report(NamedTuple):
     kind: str | None = None
 
     def inputs(self) -> dict[str, Any]:
-        """The report as it is sent."""
-        return _known({**self._asdict(), "usage": _figures(self.usage)})
+        """Convert the report to the inputs of a proposal."""
+        return _omit_none_values({**self._asdict(), "usage": _amounts_to_inputs(self.usage)})
 
 
 class Ending(NamedTuple):
-    """How an attempt ended: values of ``AttemptOutcome`` and ``AttemptCause``. It needs statechart 5.
+    """Describes how an attempt ended, with values of ``AttemptOutcome`` and ``AttemptCause``. It needs statechart 5.
 
     A blocked attempt may name the tasks that it ``needs``, which become dependencies, or wait until ``until_merges``
     tasks are finished. An unavailable agent may say when it can work again.
@@ -197,7 +219,7 @@ class Ending(NamedTuple):
 
 
 class WorkLocation(NamedTuple):
-    """The ``commit`` that has the same work on a ``task`` as its ``merge``."""
+    """Names a ``commit`` that contains the same work on a ``task`` as the task's ``merge`` commit."""
 
     task: str
     merge: str
@@ -205,7 +227,7 @@ class WorkLocation(NamedTuple):
 
 
 class FinishedCheck(NamedTuple):
-    """What a merger says about a check; ``swoosh.state.Check`` explains the members. It needs statechart 5.
+    """Holds a merger's report on a finished check. ``swoosh.state.Check`` explains the fields. It needs statechart 5.
 
     ``submissions`` has the commit of each task that was checked. ``failure`` is the end of a failed command's output.
     """
@@ -222,29 +244,35 @@ class FinishedCheck(NamedTuple):
     machine: str = ""
 
     def inputs(self) -> dict[str, Any]:
-        """The check as it is sent."""
+        """Convert the check to the inputs of a proposal."""
         submissions = [{"task": task, "commit": commit} for task, commit in self.submissions.items()]
         return {**self._asdict(), "submissions": submissions}
 
 
-def _given(**inputs: Any) -> dict[str, Any]:
-    """The inputs that have a value. Those of a newer statechart are sent only then, since an older one refuses them."""
+def _omit_empty_inputs(**inputs: Any) -> dict[str, Any]:
+    """Keep only the inputs that have a value.
+
+    An older statechart refuses the inputs of a newer one, so they are sent only when they are set.
+    """
     return {name: value for name, value in inputs.items() if value}
 
 
-def _known(members: Mapping[str, Any]) -> dict[str, Any]:
+def _omit_none_values(members: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in members.items() if value is not None}
 
 
-def _dicts(items: Iterable[msgspec.Struct]) -> list[dict[str, Any]]:
-    """Values of the state as inputs. Members that are empty by default are left out: a proposal may have only 1,000."""
+def _structs_to_inputs(items: Iterable[msgspec.Struct]) -> list[dict[str, Any]]:
+    """Convert structs of the state to input dicts.
+
+    Leave out fields that are empty by default, because a proposal may have only 1,000 fields.
+    """
     named = (msgspec.structs.asdict(item).items() for item in items)
     empty = ((), msgspec.UNSET)
     return [{name: list(v) if isinstance(v, tuple) else v for name, v in each if v not in empty} for each in named]
 
 
-def _figures(amounts: Usage | Budget) -> dict[str, Any]:
-    return _known(msgspec.structs.asdict(amounts))
+def _amounts_to_inputs(amounts: Usage | Budget) -> dict[str, Any]:
+    return _omit_none_values(msgspec.structs.asdict(amounts))
 
 
 class Board:
@@ -254,35 +282,37 @@ class Board:
         view: what earlier reads have shown. Boards of the same project may share one.
     """
 
-    def __init__(self, client: Client, project: str, view: BoardView | None = None) -> None:
-        self.client, self.project, self._view = client, project, view or BoardView()
+    def __init__(self, client: Client, project: str, view: BoardCache | None = None) -> None:
+        self.client, self.project, self._view = client, project, view or BoardCache()
 
-    async def read(self) -> Seen:
-        """The rules and all tasks. Only the first read fetches them all; later ones fetch what has changed.
+    async def read(self) -> BoardSnapshot:
+        """Read the rules and all tasks. Only the first read fetches everything, and later ones fetch only the changes.
 
         Raises:
             Rejected: there is no such project.
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
         return (await self.read_with_queue())[0]
 
-    async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
-        """As ``read``, together with what the log knows of the target and its checks at the same moment."""
+    async def read_with_queue(self) -> tuple[BoardSnapshot, MergeQueue]:
+        """Read the board as ``read`` does, together with the merge queue's record of the target and its checks at
+        the same moment.
+        """
         snapshot = await self.snapshot()
         return snapshot.board, snapshot.queue
 
-    async def snapshot(self) -> Snapshot:
-        """As ``read``, together with the merge queue and the usage at the same moment."""
+    async def snapshot(self) -> FullBoardSnapshot:
+        """Read the board as ``read`` does, together with the merge queue and the usage at the same moment."""
         board = await self._view.read(self.client, self.project)
-        seen = Seen(board.rules, IndexedTasks.of(board.tasks), board.council)
-        return Snapshot(seen, board.queue, board.usage, board.pools)
+        seen = BoardSnapshot(board.rules, IndexedTasks.from_tasks(board.tasks), board.council)
+        return FullBoardSnapshot(seen, board.queue, board.usage, board.pools)
 
-    async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
-        """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
+    async def excerpt(self, *names: str, each: int = 0) -> BoardExcerpt:
+        """Read the named tasks that exist, and the first ``each`` tasks of every state, at most 1,000.
 
-        States that need somebody come first. Open tasks are listed as agents take them, merged and dropped ones newest
-        first, and others as they were added. This fetches little, however large the board is. It raises what ``read``
-        raises.
+        States that need a person come first. Open tasks are listed in the order in which agents take them, merged and
+        dropped ones newest first, and the others as they were added. This fetches little, however large the board is.
+        It raises the same errors as ``read``.
         """
         query = {
             "project": self.project,
@@ -290,39 +320,39 @@ class Board:
             "each": str(each),
         }
         try:
-            answer = await self.client._read(_ExcerptAnswer, "/board/excerpt", query)
+            answer = await self.client._read_and_observe_hlc(_ExcerptResponse, "/board/excerpt", query)
         except Rejected:  # a node of an earlier release; if the refusal had another reason, the read raises it again
             board, queue, usage, pools = await self.snapshot()
             shown = [name for name in names if name in board.tasks]
-            for state in LISTED_STATES:
-                shown += first_in_state(board.tasks, state, each)
-            return Excerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
-        tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
-        tasks.totals = Totals(answer.counts, answer.finished, answer.removed)
-        board = Seen(answer.rules, tasks, answer.council)
-        return Excerpt(board, answer.shown, answer.queue, answer.usage, answer.pools)
+            for state in STATE_DISPLAY_ORDER:
+                shown += list_first_tasks_in_state(board.tasks, state, each)
+            return BoardExcerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
+        tasks = IndexedTasks.from_tasks(sort_by_task_number(answer.tasks))
+        tasks.totals = TaskCounts(answer.counts, answer.finished, answer.removed)
+        board = BoardSnapshot(answer.rules, tasks, answer.council)
+        return BoardExcerpt(board, answer.shown, answer.queue, answer.usage, answer.pools)
 
     async def hold(self) -> str:
-        """Why the project takes no step on its tasks now; empty if it does.
+        """Return why the project accepts no transitions on its tasks now, or an empty string if it accepts them.
 
         Raises:
-            Unavailable: no node answered in time.
+            Unavailable: no node responded in time.
         """
-        why, who = held(await self.client.state(self.project, projection=HOLDS))
+        why, who = explain_project_hold(await self.client.state(self.project, projection=HOLD_REGIONS))
         return f"{why}; only {who} can change that" if who else why
 
     async def changes(self, *but: str) -> AsyncIterator[None]:
-        """Returns once when it has begun to watch, and after every step of the project, for ever.
+        """Yield once when watching has begun, and then after every transition of the project, without end.
 
-        Read the board each time, and you miss nothing. ``but`` names transitions that do not matter to you, such as
-        TASK_RENEWED: each agent at work takes one every few seconds.
+        Read the board each time, and you miss nothing. ``but`` names transitions to ignore, such as TASK_RENEWED, which
+        each working agent proposes every few seconds.
         """
-        async for event in self.client.watch(self.project, after=AT_ONCE):
+        async for event in self.client.watch(self.project, after=RESYNC_EVENT_ID):
             if event.transition not in but:
                 yield
 
     async def names(self) -> dict[str, str]:
-        """Under which names the keys are registered that sign the steps: {principal: name}."""
+        """Return the registered name of each signing key, by principal."""
         state = await self.client.state(CLUSTER, projection=["Identities"])
         entries = {} if state is None else state.projection["Identities"]["Entries"]
         return {principal: identity["Name"] for principal, identity in entries.items()}
@@ -335,7 +365,7 @@ class Board:
         ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``. With statechart 6, an operator may name an
         ``acceptance`` command.
         """
-        return await self._step("TASKS_ADDED", idem_key, tasks=list(tasks))
+        return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks))
 
     async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
         """Change tasks, all or none. It needs statechart 5.
@@ -345,18 +375,18 @@ class Board:
         ``reopen``. The last two give a reason. With statechart 6, an operator may set the ``acceptance`` command of an
         open or stuck task, or remove it with an empty one.
         """
-        return await self._step("TASKS_REVISED", idem_key, tasks=list(revisions))
+        return await self._propose_step("TASKS_REVISED", idem_key, tasks=list(revisions))
 
     async def edit(
         self, task: str, title: str, text: str, *, outside: bool = False, idem_key: str | None = None
     ) -> Outcome:
         """Replace the title and the text of an open or stuck task. ``outside`` is as in ``add``."""
-        return await self._step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
+        return await self._propose_step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
 
     async def configure(self, rules: TaskRules, *, idem_key: str | None = None) -> Outcome:
         """Set base, target, check, approvals and tries. ``change_rules`` sets the other rules."""
         inputs = {name: getattr(rules, name) for name in ("base", "target", "check", "approvals", "tries")}
-        return await self._step("TASKS_CONFIGURED", idem_key, **inputs)
+        return await self._propose_step("TASKS_CONFIGURED", idem_key, **inputs)
 
     async def change_rules(
         self,
@@ -371,26 +401,29 @@ class Board:
         given: dict[str, Any] = {name: list(value) for name, value in lists.items() if value is not None}
         if setup is not None:
             given["setup"] = setup
-        return await self._step("TASK_RULES_CHANGED", idem_key, **given)
+        return await self._propose_step("TASK_RULES_CHANGED", idem_key, **given)
 
     async def limit_follow_ups(self, most: int | None, *, idem_key: str | None = None) -> Outcome:
         """Say how many tasks agents may add in all; None for any number. It needs statechart 5."""
-        return await self._step("TASK_RULES_CHANGED", idem_key, follow_ups=most)
+        return await self._propose_step("TASK_RULES_CHANGED", idem_key, follow_ups=most)
 
     async def share_answers(self, answers: Sequence[AnsweredQuestion], *, idem_key: str | None = None) -> Outcome:
         """Replace the answers that the agents of every task get. It needs statechart 5."""
-        return await self._step("TASK_RULES_CHANGED", idem_key, answers=_dicts(answers))
+        return await self._propose_step("TASK_RULES_CHANGED", idem_key, answers=_structs_to_inputs(answers))
 
     async def announce(
         self, kind: str, role: str, *, seconds: float, size: int = 1, labels: Sequence[str] = (), available: bool = True
     ) -> Outcome:
-        """Say that a pool of agents is there for this long; 0 if it leaves. It needs statechart 5."""
+        """Announce that a pool of agents is present for ``seconds``.
+
+        Pass 0 when the pool leaves. It needs statechart 5.
+        """
         pool = {"kind": kind, "role": role, "size": size, "labels": list(labels), "available": available}
-        return await self._step("AGENTS_PRESENT", None, lease_ms=int(seconds * 1000), **pool)
+        return await self._propose_step("AGENTS_PRESENT", None, lease_ms=int(seconds * 1000), **pool)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
         """Take an open task. Unless the claim is renewed, it ends after this time."""
-        return await self._step("TASK_CLAIMED", idem_key, task=task, agent=agent, lease_ms=int(seconds * 1000))
+        return await self._propose_step("TASK_CLAIMED", idem_key, task=task, agent=agent, lease_ms=int(seconds * 1000))
 
     async def renew(
         self,
@@ -403,13 +436,15 @@ class Board:
         withdraws: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Keep the task, and say how it goes.
+        """Renew the claim on a task, and report progress.
 
-        With statechart 5, also say what the attempt has used since its start, and how many ``messages`` it has had.
-        ``withdraws`` takes back an open ``request``.
+        With statechart 5, also report the attempt's usage since its start, and how many ``messages`` it has received.
+        ``withdraws`` cancels an open ``request``.
         """
-        more = _given(usage=usage and _figures(usage), messages=messages, withdraws=withdraws)
-        return await self._step("TASK_RENEWED", idem_key, task=task, lease_ms=int(seconds * 1000), note=note, **more)
+        more = _omit_empty_inputs(usage=usage and _amounts_to_inputs(usage), messages=messages, withdraws=withdraws)
+        return await self._propose_step(
+            "TASK_RENEWED", idem_key, task=task, lease_ms=int(seconds * 1000), note=note, **more
+        )
 
     async def done(
         self,
@@ -438,41 +473,51 @@ class Board:
         The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
         An ``unpushed`` commit is neither reviewed by agents nor merged before ``pushed`` is called.
         """
-        more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
-        more |= _given(
-            proposal=_dicts(proposal), findings=_dicts(findings), runs=_dicts(runs), base=base, change=change
+        more = _omit_empty_inputs(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
+        more |= _omit_empty_inputs(
+            proposal=_structs_to_inputs(proposal),
+            findings=_structs_to_inputs(findings),
+            runs=_structs_to_inputs(runs),
+            base=base,
+            change=change,
         )
         if unpushed:
             more["unpushed"] = {"machine": unpushed.machine, "cause": unpushed.cause, "reason": unpushed.reason}
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
-        return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
+        return await self._propose_with_statement(
+            "TASK_DONE", idem_key, statements.build_submission_statement(self.project, task, commit), inputs
+        )
 
     async def allow_push(self, task: str, commit: str, *, idem_key: str | None = None) -> Outcome:
         """Let a withheld submission be pushed to the shared remote. That does not approve it."""
-        return await self._step("TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit)
+        return await self._propose_step("TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit)
 
     async def pushed(self, task: str, commit: str, branch: str, *, idem_key: str | None = None) -> Outcome:
         """Report that a submission which waited for its push is on a branch of the shared remote."""
-        return await self._step("TASK_PUSHED", idem_key, task=task, commit=commit, branch=branch)
+        return await self._propose_step("TASK_PUSHED", idem_key, task=task, commit=commit, branch=branch)
 
     async def push_failed(
         self, task: str, commit: str, reason: str, *, failed: bool = False, idem_key: str | None = None
     ) -> Outcome:
         """Report why the remote refuses a submission. With ``failed``, the work is the cause, and is sent back."""
-        return await self._step("TASK_PUSH_FAILED", idem_key, task=task, commit=commit, reason=reason, failed=failed)
+        return await self._propose_step(
+            "TASK_PUSH_FAILED", idem_key, task=task, commit=commit, reason=reason, failed=failed
+        )
 
     async def send_back(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Count a failed try, and keep the claim in order to fix the work. Refused if it was the task's last try."""
-        return await self._step("TASK_SENT_BACK", idem_key, task=task, reason=reason)
+        return await self._propose_step("TASK_SENT_BACK", idem_key, task=task, reason=reason)
 
     async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
         """Open a claimed task for others. After several failures it waits for a person."""
-        return await self._step("TASK_RETURNED", idem_key, task=task, reason=reason, failed=failed)
+        return await self._propose_step("TASK_RETURNED", idem_key, task=task, reason=reason, failed=failed)
 
     async def end_attempt(self, task: str, ending: Ending, report: Report, *, idem_key: str | None = None) -> Outcome:
         """Give a claimed task back, and say how the attempt ended. That decides what the task waits for."""
-        inputs = _given(**ending._replace(needs=())._asdict()) | _given(needs=list(ending.needs))
-        return await self._step("TASK_RETURNED", idem_key, task=task, attempt=report.inputs(), **inputs)
+        inputs = _omit_empty_inputs(**ending._replace(needs=())._asdict()) | _omit_empty_inputs(
+            needs=list(ending.needs)
+        )
+        return await self._propose_step("TASK_RETURNED", idem_key, task=task, attempt=report.inputs(), **inputs)
 
     async def record_attempt(
         self,
@@ -488,11 +533,15 @@ class Board:
         """Record a review, or an attempt whose claim has already ended. The task keeps its state."""
         how = {"outcome": ending.outcome, "cause": ending.cause, "reason": ending.reason}
         who = {"role": role, "agent": agent, "started_ms": started_ms}
-        return await self._step("TASK_ATTEMPT_RECORDED", idem_key, task=task, attempt=report.inputs(), **how, **who)
+        return await self._propose_step(
+            "TASK_ATTEMPT_RECORDED", idem_key, task=task, attempt=report.inputs(), **how, **who
+        )
 
     async def answer(self, task: str, answer: str, *, for_all: bool = False, idem_key: str | None = None) -> Outcome:
         """Answer an agent's question, and open its task again. With ``for_all``, the agents of every task get it."""
-        return await self._step("TASK_ANSWERED", idem_key, task=task, answer=answer, **_given(for_all=for_all))
+        return await self._propose_step(
+            "TASK_ANSWERED", idem_key, task=task, answer=answer, **_omit_empty_inputs(for_all=for_all)
+        )
 
     async def judge(
         self,
@@ -509,20 +558,20 @@ class Board:
 
         With statechart 5, a rejection may have ``comments``, and the approval of a plan its edited ``tasks``.
         """
-        more = _given(comments=_dicts(comments), tasks=_dicts(tasks))
+        more = _omit_empty_inputs(comments=_structs_to_inputs(comments), tasks=_structs_to_inputs(tasks))
         inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
-        statement = statements.verdict(self.project, task, commit, verdict, statements.text_hash(reason))
-        return await self._signed_step("TASK_JUDGED", idem_key, statement, inputs)
+        statement = statements.verdict(self.project, task, commit, verdict, statements.hash_free_text(reason))
+        return await self._propose_with_statement("TASK_JUDGED", idem_key, statement, inputs)
 
     async def delay(
         self, task: str, commit: str, reason: str, *, cause: str | None = None, idem_key: str | None = None
     ) -> Outcome:
-        """Say why the accepted commit is not merged yet; nothing if it can be merged now.
+        """Record why the accepted commit is not merged yet. Pass an empty reason if it can be merged now.
 
-        With statechart 6, ``cause`` is a reason code for that.
+        With statechart 6, ``cause`` is a code for that reason.
         """
-        inputs = {"task": task, "commit": commit, "reason": reason, **_given(cause=cause)}
-        return await self._step("TASK_DELAYED", idem_key, **inputs)
+        inputs = {"task": task, "commit": commit, "reason": reason, **_omit_empty_inputs(cause=cause)}
+        return await self._propose_step("TASK_DELAYED", idem_key, **inputs)
 
     async def merged(
         self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
@@ -532,8 +581,8 @@ class Board:
         ``check`` is the number of a recorded check that it has passed. Without one, the task shows as unchecked.
         ``pull_request`` is the number of its recorded request, if the forge has merged that.
         """
-        more = _given(check=check, pull_request=pull_request)
-        return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **more)
+        more = _omit_empty_inputs(check=check, pull_request=pull_request)
+        return await self._propose_step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **more)
 
     async def reopen(
         self,
@@ -557,23 +606,23 @@ class Board:
         With statechart 6, a conflict may name its ``source``. A second conflict with the same one costs a try.
         """
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
-        more = _given(conflict=conflict, files=list(files), fails_with=fails_with)
+        more = _omit_empty_inputs(conflict=conflict, files=list(files), fails_with=fails_with)
         more |= {"cause": source.cause, "against": source.commit} if source else {}
-        return await self._step("TASK_REOPENED", idem_key, **inputs, **more)
+        return await self._propose_step("TASK_REOPENED", idem_key, **inputs, **more)
 
     async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Take a task off the board."""
-        return await self._step("TASK_DROPPED", idem_key, task=task, reason=reason)
+        return await self._propose_step("TASK_DROPPED", idem_key, task=task, reason=reason)
 
     # --- steering; these steps need statechart 5 ----------------------------------------------------------------------
 
     async def stop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Take a task from its agent, or keep agents from taking it. It is stuck until ``reopen``."""
-        return await self._step("TASK_STOPPED", idem_key, task=task, reason=reason)
+        return await self._propose_step("TASK_STOPPED", idem_key, task=task, reason=reason)
 
     async def message(self, task: str, text: str, *, idem_key: str | None = None) -> Outcome:
-        """Tell something to the agent that works on a task, and to every later one."""
-        return await self._step("TASK_MESSAGED", idem_key, task=task, text=text)
+        """Send a message to the agent that works on a task, and to every later one."""
+        return await self._propose_step("TASK_MESSAGED", idem_key, task=task, text=text)
 
     async def request(
         self,
@@ -590,40 +639,44 @@ class Board:
         ``kind`` is a value of ``RequestKind``.
         """
         asked = {"kind": kind, "text": text, "detail": detail}
-        return await self._step("TASK_REQUEST_MADE", idem_key, task=task, **asked, choices=_dicts(choices))
+        return await self._propose_step(
+            "TASK_REQUEST_MADE", idem_key, task=task, **asked, choices=_structs_to_inputs(choices)
+        )
 
     async def answer_request(
         self, task: str, attempt: int, number: int, answer: str, *, idem_key: str | None = None
     ) -> Outcome:
         """Answer request ``number`` of the running attempt, whose number is the task's ``claims``."""
         inputs = {"task": task, "attempt": attempt, "number": number, "answer": answer}
-        return await self._step("TASK_REQUEST_ANSWERED", idem_key, **inputs)
+        return await self._propose_step("TASK_REQUEST_ANSWERED", idem_key, **inputs)
 
     async def set_budgets(
         self, *, task: Budget | None = None, day: Budget | None = None, idem_key: str | None = None
     ) -> Outcome:
         """Set the budget of each task or of each day. One that is not given stays; ``Budget()`` removes it."""
-        given = _known({"task": task and _figures(task), "day": day and _figures(day)})
-        return await self._step("BUDGETS_SET", idem_key, **given)
+        given = _omit_none_values({"task": task and _amounts_to_inputs(task), "day": day and _amounts_to_inputs(day)})
+        return await self._propose_step("BUDGETS_SET", idem_key, **given)
 
     async def pause(self, *, now: bool = False, idem_key: str | None = None) -> Outcome:
-        """Let no attempt begin. With ``now``, agents also stop the running ones, and save their work."""
-        return await self._step("AGENTS_PAUSED", idem_key, now=now)
+        """Prevent new attempts from starting. With ``now``, agents also stop the running attempts, and save their
+        work.
+        """
+        return await self._propose_step("AGENTS_PAUSED", idem_key, now=now)
 
     async def resume(self, *, idem_key: str | None = None) -> Outcome:
         """Let the agents go on after ``pause``."""
-        return await self._step("AGENTS_RESUMED", idem_key)
+        return await self._propose_step("AGENTS_RESUMED", idem_key)
 
     # --- the merge queue; these steps need statechart 5 ---------------------------------------------------------------
 
     async def start_check(self, purpose: str, tasks: Sequence[str], *, seconds: float) -> Outcome:
         """Say that a check begins, and how long it may take. ``purpose`` is a value of ``CheckPurpose``."""
         inputs = {"purpose": purpose, "tasks": list(tasks), "timeout_ms": int(seconds * 1000)}
-        return await self._step("CHECK_STARTED", None, **inputs)
+        return await self._propose_step("CHECK_STARTED", None, **inputs)
 
     async def finish_check(self, check: FinishedCheck, *, idem_key: str | None = None) -> Outcome:
         """Record how a check has ended. It is refused if the rules name other commands by now."""
-        return await self._step("CHECK_FINISHED", idem_key, **check.inputs())
+        return await self._propose_step("CHECK_FINISHED", idem_key, **check.inputs())
 
     async def target_moved(
         self,
@@ -640,7 +693,7 @@ class Board:
         ``resets`` is that member of the queue as it was read, so that a reset since then is not overwritten.
         """
         inputs = {"branch": branch, "commit": commit, "previous": previous, "foreign": list(foreign)}
-        return await self._step("TARGET_MOVED", idem_key, **inputs, **_given(resets=resets))
+        return await self._propose_step("TARGET_MOVED", idem_key, **inputs, **_omit_empty_inputs(resets=resets))
 
     async def reset_target(
         self,
@@ -662,16 +715,18 @@ class Board:
         """
         move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
         lost = {"tasks": list(tasks), "foreign": list(foreign)}
-        return await self._step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
+        return await self._propose_step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
 
     async def warn(self, warning: MergeWarning) -> Outcome:
         """Record a merger's warning, in place of one with the same code and task. It needs statechart 6."""
-        inputs = _given(**msgspec.structs.asdict(warning) | {"since_ms": None})
-        return await self._step("MERGE_WARNING_RAISED", None, **inputs)
+        inputs = _omit_empty_inputs(**msgspec.structs.asdict(warning) | {"since_ms": None})
+        return await self._propose_step("MERGE_WARNING_RAISED", None, **inputs)
 
     async def clear_warning(self, warning: MergeWarning) -> Outcome:
         """Remove the warning with this one's code and task. It needs statechart 6."""
-        return await self._step("MERGE_WARNING_CLEARED", None, **_given(code=warning.code, task=warning.task))
+        return await self._propose_step(
+            "MERGE_WARNING_CLEARED", None, **_omit_empty_inputs(code=warning.code, task=warning.task)
+        )
 
     # --- following the user's branch; these steps need statechart 6 ---------------------------------------------------
     #
@@ -679,18 +734,22 @@ class Board:
 
     async def follow_base(self, queue: MergeQueue, branch: str, commit: str) -> Outcome:
         """Record the newest commit of the user's branch, before it is brought into the target."""
-        return await self._following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
+        return await self._propose_following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
 
     async def locate_work(
         self, queue: MergeQueue, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
     ) -> Outcome:
         """Record merged work that the user has ``taken``, or that was ``carried`` over to a rebuilt target."""
-        inputs = _given(taken=[each._asdict() for each in taken], carried=[each._asdict() for each in carried])
-        return await self._following_step("WORK_LOCATED", queue, **inputs)
+        inputs = _omit_empty_inputs(
+            taken=[each._asdict() for each in taken], carried=[each._asdict() for each in carried]
+        )
+        return await self._propose_following_step("WORK_LOCATED", queue, **inputs)
 
     async def request_rebuild(self, queue: MergeQueue, answers: Sequence[RebuildAnswer] = ()) -> Outcome:
         """Ask the mergers to rebuild the target on the user's branch."""
-        return await self._following_step("TARGET_REBUILD_REQUESTED", queue, answers=_dicts(answers))
+        return await self._propose_following_step(
+            "TARGET_REBUILD_REQUESTED", queue, answers=_structs_to_inputs(answers)
+        )
 
     async def target_rebuilt(
         self,
@@ -705,10 +764,12 @@ class Board:
         """Record that the target belongs at ``commit``, which is built on ``base``. A merger then moves the branch."""
         move = {"branch": queue.branch, "commit": commit, "previous": queue.commit, "resets": queue.resets}
         commits = {"replaced": list(replaced), "removed": list(removed), "foreign": list(foreign)}
-        return await self._following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
+        return await self._propose_following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
 
-    async def _following_step(self, transition: str, queue: MergeQueue, **inputs: Any) -> Outcome:
-        return await self._step(transition, None, version=queue.following.version if queue.following else 0, **inputs)
+    async def _propose_following_step(self, transition: str, queue: MergeQueue, **inputs: Any) -> Outcome:
+        return await self._propose_step(
+            transition, None, version=queue.following.version if queue.following else 0, **inputs
+        )
 
     # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
     #
@@ -721,9 +782,11 @@ class Board:
         Only an operator can change or remove a delivery that is set.
         """
         rule = (
-            {"forge": delivery.forge, "reopens": delivery.reopens, **_given(stacks=delivery.stacks)} if delivery else {}
+            {"forge": delivery.forge, "reopens": delivery.reopens, **_omit_empty_inputs(stacks=delivery.stacks)}
+            if delivery
+            else {}
         )
-        return await self._step("TASK_DELIVERY_SET", idem_key, **rule)
+        return await self._propose_step("TASK_DELIVERY_SET", idem_key, **rule)
 
     async def delivered(
         self,
@@ -741,11 +804,11 @@ class Board:
 
         ``content`` and ``altered`` are as in ``PullRequest``, and need statechart 6.
         """
-        pull = {"number": number, "url": url, "commit": commit, **_given(closed=closed, altered=altered)}
+        pull = {"number": number, "url": url, "commit": commit, **_omit_empty_inputs(closed=closed, altered=altered)}
         if content:
             dependencies = [msgspec.structs.asdict(each) for each in content.dependencies]
             pull["content"] = {"base": content.base, "head": content.head, "dependencies": dependencies}
-        return await self._step("TASK_DELIVERED", idem_key, task=task, **pull)
+        return await self._propose_step("TASK_DELIVERED", idem_key, task=task, **pull)
 
     async def request_changes(
         self,
@@ -758,23 +821,28 @@ class Board:
         comments: Sequence[LineComment] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """Reject the accepted commit for what was said or has failed at its pull request. That costs a try."""
-        said = {"by": by, "reason": reason, "comments": _dicts(comments), "events": dict(events)}
-        return await self._step("TASK_CHANGES_REQUESTED", idem_key, task=task, commit=commit, **said)
+        """Reject the accepted commit because of review comments or a failed check on its pull request.
+
+        That counts as a failed attempt.
+        """
+        review = {"by": by, "reason": reason, "comments": _structs_to_inputs(comments), "events": dict(events)}
+        return await self._propose_step("TASK_CHANGES_REQUESTED", idem_key, task=task, commit=commit, **review)
 
     async def declined(
         self, task: str, number: int, reason: str, *, events: Mapping[str, int], idem_key: str | None = None
     ) -> Outcome:
         """Report that a person has closed the task's pull request. The task is stuck until somebody retries it."""
-        return await self._step("TASK_DECLINED", idem_key, task=task, number=number, reason=reason, events=dict(events))
+        return await self._propose_step(
+            "TASK_DECLINED", idem_key, task=task, number=number, reason=reason, events=dict(events)
+        )
 
     async def merged_at_forge(self, task: str, number: int, merged: str, *, idem_key: str | None = None) -> Outcome:
         """Report that the pull request was merged while its submission was no longer the task's accepted one."""
-        return await self._step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
+        return await self._propose_step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
     async def merge_missed(self, task: str, number: int, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Report that the pull request was merged, and that the base branch lacks its change. It needs statechart 6."""
-        return await self._step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
+        return await self._propose_step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
 
     async def steer(
         self,
@@ -791,21 +859,31 @@ class Board:
 
         With ``state``, only while the task is in that state.
         """
-        said = {"action": action, "by": by, "reason": text, "events": dict(events), **_given(state=state)}
-        return await self._step("TASK_STEERED", idem_key, task=task, **said)
+        command = {
+            "action": action,
+            "by": by,
+            "reason": text,
+            "events": dict(events),
+            **_omit_empty_inputs(state=state),
+        }
+        return await self._propose_step("TASK_STEERED", idem_key, task=task, **command)
 
-    async def _signed_step(
+    async def _propose_with_statement(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
     ) -> Outcome:
-        """A step with a signed statement for the receipt. Statecharts before 5 know none, so it is then sent without,
-        as is the repetition of a step that was first sent without.
+        """Propose a transition with a signed statement for the receipt.
+
+        Send it again without the signature if it is refused, because statecharts before 5 accept none, or because it
+        repeats a proposal that was first sent without one.
         """
-        outcome = await self._step(transition, idem_key, **inputs, signature=self.client.sign_statement(statement))
+        outcome = await self._propose_step(
+            transition, idem_key, **inputs, signature=self.client.sign_statement(statement)
+        )
         if isinstance(outcome, Refused) and outcome.code in (Code.INPUTS_INVALID, Code.IDEM_KEY_REUSED):
-            return await self._step(transition, idem_key, **inputs)
+            return await self._propose_step(transition, idem_key, **inputs)
         return outcome
 
-    async def _step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
+    async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         return await self.client.propose(
             transition, project=self.project, inputs=inputs, idem_key=idem_key, on_stale="resubmit"
         )

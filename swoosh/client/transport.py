@@ -1,10 +1,10 @@
-"""The SDK's access to the outside: a clock, random numbers, and HTTP.
+"""Gives the SDK its access to the outside: a clock, random numbers, and HTTP.
 
-Each is a small protocol with a real implementation. A simulation passes its own and can then replay a run. A transport
-must distinguish a request that was certainly not sent (``NotSent``) from one whose answer is missing (``Lost``): the
-client relies on this to decide whether a request may have been applied.
+Each is a small protocol with a real implementation. A simulation passes its own, and can then replay a run. A transport
+must distinguish a request that was certainly not sent (``RequestNotSent``) from one whose response is missing
+(``ResponseLost``). The client relies on this to decide whether a request may have been applied.
 
-Loading aiohttp takes longer than many a command does, so it is imported only where it is used.
+Loading aiohttp takes longer than many commands do, so it is imported only where it is used.
 """
 
 from __future__ import annotations
@@ -28,16 +28,19 @@ from swoosh.client import pins
 if TYPE_CHECKING:
     import aiohttp
 
-CONNECT_SECONDS = 2.0
-_BY_GET = (301, 302, 303)
+CONNECT_TIMEOUT_SECONDS = 2.0
+_REDIRECT_TO_GET_STATUSES = (301, 302, 303)
 _X509_NOT_VALID_NOW, _X509_OTHER_NAME = (9, 10), (62, 64)
 """OpenSSL's codes for a certificate that is not yet valid or has expired, and for one of another host or address."""
 left_to_parent: list[object] = []
-"""Connections and loops from before a fork. To release them here would disturb the parent, which still uses them."""
+"""Keeps the connections and loops from before a fork alive.
+
+Releasing them here would disturb the parent, which still uses them.
+"""
 
 
-class Clock(Protocol):
-    """Time as the SDK needs it."""
+class ClientClock(Protocol):
+    """Gives the SDK monotonic time, wall-clock time and a way to sleep."""
 
     def monotonic(self) -> float: ...
 
@@ -46,57 +49,64 @@ class Clock(Protocol):
     async def sleep(self, seconds: float) -> None: ...
 
 
-class Entropy(Protocol):
-    """Randomness as the SDK needs it: ``random`` in [0, 1) spreads waits, ``uuid`` makes keys unique."""
+class ClientEntropy(Protocol):
+    """Gives the SDK randomness. ``random`` returns a number in [0, 1) to spread delays, and ``uuid`` makes keys
+    unique.
+    """
 
     def random(self) -> float: ...
 
     def uuid(self) -> str: ...
 
 
-class Reply(NamedTuple):
-    """An HTTP answer. Header names are lower case."""
+class HttpReply(NamedTuple):
+    """Holds an HTTP response. Header names are in lower case."""
 
     status: int
     headers: Mapping[str, str]
     body: bytes
 
 
-class NotSent(Exception):
+class RequestNotSent(Exception):
     """No byte of the request reached a server."""
 
 
-class Lost(Exception):
-    """The request may have reached a server; its answer did not reach us."""
+class ResponseLost(Exception):
+    """The request may have reached a server, but no response arrived."""
 
 
-class Declined(Lost):
-    """A stream was answered with another status than 200."""
+class StreamRefused(ResponseLost):
+    """The server responded to a request for a stream with a status other than 200."""
 
-    def __init__(self, url: str, reply: Reply) -> None:
+    def __init__(self, url: str, reply: HttpReply) -> None:
         super().__init__(f"{url}: HTTP {reply.status}")
         self.reply = reply
 
 
 class Transport(Protocol):
-    """HTTP as the SDK needs it."""
+    """Sends the SDK's HTTP requests."""
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
-        """One exchange within ``timeout`` seconds. Raises NotSent or Lost."""
+    ) -> HttpReply:
+        """Send one request, and return its response within ``timeout`` seconds.
+
+        Raise ``RequestNotSent`` or ``ResponseLost`` on failure.
+        """
         ...
 
     def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
-        """The lines of an endless answer, without their ends. Raises NotSent or Lost, the latter also after ``idle``
-        seconds of silence."""
+        """Yield the lines of a streaming response, without line endings.
+
+        Raise ``RequestNotSent`` or ``ResponseLost`` on failure, the latter also after ``idle`` seconds without data.
+        """
         ...
 
     async def close(self) -> None: ...
 
 
-class SystemClock:
-    """The machine's clocks."""
+class SystemClientClock:
+    """Implements the SDK's clock with the clocks of the operating system."""
 
     def monotonic(self) -> float:
         return time.monotonic()
@@ -108,8 +118,8 @@ class SystemClock:
         await asyncio.sleep(seconds)
 
 
-class SystemEntropy:
-    """The interpreter's generator, and random UUIDs (RFC 9562, version 4)."""
+class SystemClientEntropy:
+    """Implements the SDK's randomness with Python's generator and random UUIDs (RFC 9562, version 4)."""
 
     def random(self) -> float:
         return random.random()
@@ -118,26 +128,26 @@ class SystemEntropy:
         return str(uuid.uuid4())
 
 
-def cause(error: Exception) -> str:
-    """Why there is no answer, as far as the error says."""
-    return "the answer broke off, or is not HTTP" if is_quoting(error) else str(error)
+def describe_request_error(error: Exception) -> str:
+    """Describe why a request got no response, without quoting any data that was received."""
+    return "the answer broke off, or is not HTTP" if may_quote_response(error) else str(error)
 
 
-def is_quoting(error: Exception) -> bool:
-    """Whether aiohttp quotes an answer that it could not read. It may hold a secret, such as a cookie."""
+def may_quote_response(error: Exception) -> bool:
+    """Return whether this aiohttp error quotes an unreadable response, which may contain a secret such as a cookie."""
     import aiohttp
 
     return type(error) in (aiohttp.ClientResponseError, aiohttp.ClientPayloadError)
 
 
-def untrusted(error: aiohttp.ClientConnectorCertificateError) -> str:
-    """That a server's certificate was refused, and why."""
+def describe_certificate_error(error: aiohttp.ClientConnectorCertificateError) -> str:
+    """Say that the server's certificate is not trusted, and why."""
     why = getattr(error.certificate_error, "verify_message", None) or "it cannot be verified"
     return f"its certificate is not trusted: {why.removesuffix('.')}"
 
 
-def _what_to_trust(error: aiohttp.ClientConnectorCertificateError) -> str:
-    if isinstance(error.certificate_error, pins.AnotherKey):
+def _suggest_certificate_fix(error: aiohttp.ClientConnectorCertificateError) -> str:
+    if isinstance(error.certificate_error, pins.PinMismatchError):
         return "check the address, or ask whoever runs the cluster for its present one"
     code = getattr(error.certificate_error, "verify_code", None)
     if code in _X509_NOT_VALID_NOW:
@@ -148,45 +158,52 @@ def _what_to_trust(error: aiohttp.ClientConnectorCertificateError) -> str:
 
 
 @contextmanager
-def told_apart(url: str) -> Iterator[None]:
-    """Turns aiohttp's exceptions into NotSent or Lost, and keeps them as the cause."""
+def translate_aiohttp_errors(url: str) -> Iterator[None]:
+    """Convert aiohttp's exceptions to ``RequestNotSent`` or ``ResponseLost``, and keep them as the cause."""
     import aiohttp
 
-    url = pins.without_pin(url)
+    url = pins.strip_pin(url)
     try:
         yield
     except aiohttp.ClientConnectorCertificateError as error:
-        raise NotSent(f"{url}: {untrusted(error)}; {_what_to_trust(error)}") from error
+        raise RequestNotSent(
+            f"{url}: {describe_certificate_error(error)}; {_suggest_certificate_fix(error)}"
+        ) from error
     except aiohttp.ClientConnectorSSLError as error:
         why = getattr(error.os_error, "reason", None) or "no reason given"
-        raise NotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
+        raise RequestNotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
     except aiohttp.ClientConnectorError as error:
-        raise NotSent(f"{url}: cannot connect") from error
+        raise RequestNotSent(f"{url}: cannot connect") from error
     except aiohttp.ConnectionTimeoutError as error:
-        raise NotSent(f"{url}: no connection within {CONNECT_SECONDS:g} s") from error
+        raise RequestNotSent(f"{url}: no connection within {CONNECT_TIMEOUT_SECONDS:g} s") from error
     except aiohttp.InvalidURL as error:
-        raise NotSent(f"{error} is not a URL") from error
+        raise RequestNotSent(f"{error} is not a URL") from error
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise Lost(f"{url}: {cause(error) or type(error).__name__}") from None if is_quoting(error) else error
+        raise ResponseLost(f"{url}: {describe_request_error(error) or type(error).__name__}") from (
+            None if may_quote_response(error) else error
+        )
 
 
-def heard(answer: aiohttp.ClientResponse, body: bytes) -> Reply:
-    """The reply made of an answer and its body."""
-    return Reply(answer.status, {name.lower(): value for name, value in answer.headers.items()}, body)
+def build_http_reply(answer: aiohttp.ClientResponse, body: bytes) -> HttpReply:
+    """Build an ``HttpReply`` from an aiohttp response and its body."""
+    return HttpReply(answer.status, {name.lower(): value for name, value in answer.headers.items()}, body)
 
 
-class _Names:
-    """Looks up names in threads that nobody waits for. A resolver may be silent for half a minute, and ``asyncio.run``
-    does not end before the threads of its own loop."""
+class _DaemonThreadDnsLookup:
+    """Resolves host names in daemon threads that nobody waits for.
+
+    A resolver may hang for half a minute, and ``asyncio.run`` does not return before the threads of its own loop have
+    ended.
+    """
 
     def getaddrinfo(self, *asked: Any, **options: Any) -> asyncio.Future[Any]:
-        return _apart(partial(socket.getaddrinfo, *asked, **options))
+        return _run_in_daemon_thread(partial(socket.getaddrinfo, *asked, **options))
 
     def getnameinfo(self, *asked: Any) -> asyncio.Future[Any]:
-        return _apart(partial(socket.getnameinfo, *asked))
+        return _run_in_daemon_thread(partial(socket.getnameinfo, *asked))
 
 
-def _apart(look_up: Callable[[], Any]) -> asyncio.Future[Any]:
+def _run_in_daemon_thread(look_up: Callable[[], Any]) -> asyncio.Future[Any]:
     loop = asyncio.get_running_loop()
     found: asyncio.Future[Any] = loop.create_future()
 
@@ -208,31 +225,34 @@ def _apart(look_up: Callable[[], Any]) -> asyncio.Future[Any]:
     return found
 
 
-def resolver() -> aiohttp.ThreadedResolver:
-    """Looks up names without holding up the threads of the loop, which may have disk work to do."""
+def build_dns_resolver() -> aiohttp.ThreadedResolver:
+    """Build a resolver that does not occupy the event loop's threads, which may have disk work to do."""
     import aiohttp
 
-    names: Any = _Names()
+    names: Any = _DaemonThreadDnsLookup()
     return aiohttp.ThreadedResolver(names)
 
 
-def _connector() -> aiohttp.TCPConnector:
+def _build_connector() -> aiohttp.TCPConnector:
     import aiohttp
 
-    return aiohttp.TCPConnector(resolver=resolver())
+    return aiohttp.TCPConnector(resolver=build_dns_resolver())
 
 
-def _verified(url: str, usual: ssl.SSLContext | bool = True) -> tuple[str, ssl.SSLContext | bool]:
-    """The URL that aiohttp gets, and how it verifies the server: by the URL's pin, if it has one."""
-    pin = pins.pin_in(url)
-    return pins.without_pin(url), usual if pin is None else pins.context_for(pin)
+def _select_tls_verification(url: str, usual: ssl.SSLContext | bool = True) -> tuple[str, ssl.SSLContext | bool]:
+    """Return the URL without its pin, and the TLS setting for aiohttp.
+
+    If the URL has a pin, the server is verified by that.
+    """
+    pin = pins.extract_pin(url)
+    return pins.strip_pin(url), usual if pin is None else pins.build_pinned_ssl_context(pin)
 
 
 class HttpTransport:
-    """The real transport: one pooled aiohttp session in each process, opened with the first request.
+    """Sends requests through one pooled aiohttp session per process, which is opened with the first request.
 
-    It trusts the authorities in ``ca_file``, and without it those of the system or of SSL_CERT_FILE. Raises OSError if
-    that file cannot be read.
+    It trusts the certificate authorities in ``ca_file``, or else those of the system or of SSL_CERT_FILE. It raises
+    OSError if that file cannot be read.
     """
 
     def __init__(self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
@@ -244,70 +264,79 @@ class HttpTransport:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         import aiohttp
 
-        limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_SECONDS))
-        url, tls = _verified(url, self._tls)
-        with told_apart(url):
-            session = await self._open()
+        limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_TIMEOUT_SECONDS))
+        url, tls = _select_tls_verification(url, self._tls)
+        with translate_aiohttp_errors(url):
+            session = await self._ensure_session()
             async with session.request(method, url, headers=headers, data=body, timeout=limits, ssl=tls) as answer:
                 if answer.method != method:  # aiohttp follows 301 and 302 with a GET, which proposes nothing
-                    return heard(next(each for each in answer.history if each.status in _BY_GET), b"")
-                return heard(answer, await answer.read())
+                    return build_http_reply(
+                        next(each for each in answer.history if each.status in _REDIRECT_TO_GET_STATUSES), b""
+                    )
+                return build_http_reply(answer, await answer.read())
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
         import aiohttp
 
-        limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
-        url, tls = _verified(url, self._tls)
-        with told_apart(url):
-            async with (await self._open()).get(url, headers=headers, timeout=limits, ssl=tls) as answer:
+        limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
+        url, tls = _select_tls_verification(url, self._tls)
+        with translate_aiohttp_errors(url):
+            async with (await self._ensure_session()).get(url, headers=headers, timeout=limits, ssl=tls) as answer:
                 if answer.status != 200:
-                    raise Declined(url, heard(answer, await answer.read()))
+                    raise StreamRefused(url, build_http_reply(answer, await answer.read()))
                 async for line in answer.content:
                     yield line.rstrip(b"\r\n")
 
     async def close(self) -> None:
-        self._part_from_parent()
+        self._detach_session_after_fork()
         if self._sessions is not None:
             await self._sessions.aclose()
 
-    def _part_from_parent(self) -> None:
-        """After a fork, leave the connections alone: two processes would read each other's answers."""
+    def _detach_session_after_fork(self) -> None:
+        """After a fork, stop using the parent's connections, because the two processes would read each other's
+        responses.
+        """
         if self._process != os.getpid():
             left_to_parent.extend((self._session, self._sessions))
             self._process, self._session, self._sessions = os.getpid(), None, None
 
-    async def _open(self) -> aiohttp.ClientSession:
-        """The session of the running loop. ``asyncio.run`` ends generators, and so closes it."""
-        self._part_from_parent()
+    async def _ensure_session(self) -> aiohttp.ClientSession:
+        """Return the session of the running loop, and open one if needed.
+
+        ``asyncio.run`` closes it when it ends its generators.
+        """
+        self._detach_session_after_fork()
         if self._session is None or self._session.closed:
-            self._sessions = self._opened()
+            self._sessions = self._yield_session()
             self._session = await anext(self._sessions)
         return self._session
 
-    async def _opened(self) -> AsyncGenerator[aiohttp.ClientSession]:
+    async def _yield_session(self) -> AsyncGenerator[aiohttp.ClientSession]:
         import aiohttp
 
         headers = {"Authorization": f"Bearer {self._bearer}"} if self._bearer else None
         jar = aiohttp.DummyCookieJar()
-        async with aiohttp.ClientSession(headers=headers, connector=_connector(), cookie_jar=jar) as session:
+        async with aiohttp.ClientSession(headers=headers, connector=_build_connector(), cookie_jar=jar) as session:
             yield session
 
 
-class Upstream:
-    """One pooled session for a proxy. It adds no headers, decodes no bodies, follows no redirects and keeps no
-    cookies."""
+class ProxyUpstream:
+    """Forwards a proxy's requests through one pooled session.
+
+    It adds no headers, decodes no bodies, follows no redirects and keeps no cookies.
+    """
 
     _NOT_ADDED = ("User-Agent", "Accept", "Accept-Encoding", "Content-Type")
 
     def __init__(self) -> None:
-        """Needs a running loop."""
+        """Open the session. This needs a running event loop."""
         import aiohttp
 
         self.session = aiohttp.ClientSession(
-            connector=_connector(),
+            connector=_build_connector(),
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
             skip_auto_headers=self._NOT_ADDED,
@@ -316,18 +345,19 @@ class Upstream:
     async def open(
         self, method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes, *, idle: float
     ) -> aiohttp.ClientResponse:
-        """An answer whose body is not read yet. The body may pause for up to ``idle`` seconds. The caller closes the
-        answer.
+        """Send a request, and return the response with its body still unread.
+
+        The body may stall for up to ``idle`` seconds. The caller must close the response.
 
         Raises:
-            NotSent, Lost: there is no answer.
+            RequestNotSent, ResponseLost: there is no response.
         """
         import aiohttp
 
-        limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
+        limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
-        url, tls = _verified(url)
-        with told_apart(url):
+        url, tls = _select_tls_verification(url)
+        with translate_aiohttp_errors(url):
             return await self.session.request(
                 method, url, headers=list(headers), data=data, timeout=limits, allow_redirects=False, ssl=tls
             )

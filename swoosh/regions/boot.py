@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from swoosh import facts, limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import said
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import Inputs, check_hashes
 
 
@@ -47,6 +47,6 @@ def grant_license(c: Context) -> Mapping[str, Any]:
     """Record the license fact: in boot for good, and in the license region until the license is renewed."""
     fact = c.registry.fact("license", c.registry.cluster_id)
     assert fact is not None, "license_active saw it"
-    until = min(said(fact, facts.License).valid_until, limits.HLC_MS_MAX)
-    boot = replace(c.regions.boot, licensed=True, license_expiry=time_text(until), fact_digest=fact.digest)
-    return {"boot": boot, "license": state.License(fact_digest=fact.digest)}
+    until = min(said(fact, facts.LicenseFact).valid_until, limits.HLC_MS_MAX)
+    boot = replace(c.regions.boot, licensed=True, license_expiry=format_timestamp(until), fact_digest=fact.digest)
+    return {"boot": boot, "license": state.LicenseRegion(fact_digest=fact.digest)}

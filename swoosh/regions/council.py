@@ -41,7 +41,7 @@ from swoosh.inputs import (
 from swoosh.outcome import Code, Refused
 from swoosh.principal import normalise
 from swoosh.settings import TASKS_ON_BOARD
-from swoosh.state import PHASE_MS, BoardRule, Certificate, Claim, Council, Identity, Member, Vote
+from swoosh.state import PHASE_MS, BoardRule, Certificate, CertifiedVote, Claim, Council, Identity, Member
 
 ELECTORS_MIN = 3  # fewer cannot outvote one that is wrong; a one-node cluster has only one
 
@@ -181,8 +181,8 @@ def electorate_valid(c: Context) -> Verdict:
 def role_open(c: Context) -> Verdict:
     """Reads the planned and optional roles and the claims; refuses a role that is not listed, or is claimed already."""
     role, council = c.inputs.role, c.regions.council
-    if role not in roles_of(council):
-        return refused(f"the council has no role {role}; its roles are {', '.join(roles_of(council))}")
+    if role not in list_claimable_roles(council):
+        return refused(f"the council has no role {role}; its roles are {', '.join(list_claimable_roles(council))}")
     claim = _get_valid_claims(c).get(role)
     if claim is not None:
         return refused(f"{claim.agent} ({claim.principal}) has already claimed {role}; it must be released first")
@@ -299,7 +299,7 @@ def seat_members(c: Context) -> Mapping[str, Any]:
         election=council.election,
         member_set_hash=_hash_members(members),
         threshold=council.threshold,
-        votes=tuple(Vote(elector, signatures[elector]) for elector in electors),
+        votes=tuple(CertifiedVote(elector, signatures[elector]) for elector in electors),
     )
     seated = replace(
         council, members=members, member_set_hash=certificate.member_set_hash, certificate=certificate, claims={}
@@ -460,7 +460,9 @@ def seat_vacant(c: Context) -> Verdict:
         return refused("only a council on the board that the nodes elect offers seats; ask its electors to eject one")
     seat = next((each for each in council.seats if each.role == role), None)
     if seat is None:
-        return refused(f"the council has no role {role}; its roles are {', '.join(roles_of(c.regions.council))}")
+        return refused(
+            f"the council has no role {role}; its roles are {', '.join(list_claimable_roles(c.regions.council))}"
+        )
     if own := council.seat_of(c.principal):
         return refused(f"{c.principal} is seated as {own.role}; an agent can have one role")
     if seat.attendance not in (Attendance.OPEN, Attendance.ABSENT):
@@ -483,7 +485,7 @@ IdentityLookup = Callable[[str], Identity | None]
 """Returns the registered identity of a principal, whether or not it is revoked."""
 
 
-class Poll(NamedTuple):
+class CouncilPoll(NamedTuple):
     """Describes what electors may vote on now: a motion about exactly these members of this election. ``lacking`` lists
     the roles that must be claimed before a vote can seat the council."""
 
@@ -497,7 +499,7 @@ class Poll(NamedTuple):
     electors: tuple[str, ...]
     lacking: tuple[str, ...]
 
-    def objection(self, vote: quorum.Vote) -> Refused | None:
+    def objection(self, vote: quorum.SubmittedVote) -> Refused | None:
         """Say why a vote does not count here, even with a valid signature. Return None if it counts."""
         voter = normalise(vote.voter)
         if voter not in self.electors:
@@ -513,11 +515,13 @@ class Poll(NamedTuple):
         return Refused(Code.STALE_STATE, (reason,), self.project, self.transition)
 
 
-def poll(project: str, council: Council, motion: str, known: IdentityLookup) -> Poll | Refused:
-    """Return what electors may vote on now, or why they cannot. This states what the guards will require, and does not
-    check a certificate."""
+def build_poll(project: str, council: Council, motion: str, known: IdentityLookup) -> CouncilPoll | Refused:
+    """Describe the motion on which electors may vote now, or return why they cannot vote.
+
+    This states what the guards will require, and does not check a certificate.
+    """
     lacking: tuple[str, ...] = ()
-    if motion == quorum.APPROVE:
+    if motion == quorum.APPROVE_MOTION:
         if council.members or not council.electorate:
             return _refuse_poll(
                 project,
@@ -526,37 +530,39 @@ def poll(project: str, council: Council, motion: str, known: IdentityLookup) -> 
         transition, claims = "COUNCIL_QUORUM_CERT", _drop_revoked_claims(council.claims, known)
         members = _list_members(claims)
         lacking = tuple(role for role in council.planned_roles if role not in claims)
-    elif motion == quorum.REELECT:
+    elif motion == quorum.REELECT_MOTION:
         transition, members = "COUNCIL_REELECTION_CALLED", council.members
-    elif motion in [quorum.EJECT + member.role for member in council.members]:
+    elif motion in [quorum.EJECT_MOTION_PREFIX + member.role for member in council.members]:
         transition, members = "COUNCIL_MEMBER_EJECTED", council.members
     else:
-        seats = ", ".join(quorum.EJECT + member.role for member in council.members)
+        seats = ", ".join(quorum.EJECT_MOTION_PREFIX + member.role for member in council.members)
         return _refuse_poll(
-            project, f"a vote cannot say {motion[:80]!r}; it can say {seats or quorum.APPROVE} or {quorum.REELECT}"
+            project,
+            f"a vote cannot say {motion[:80]!r}; "
+            f"it can say {seats or quorum.APPROVE_MOTION} or {quorum.REELECT_MOTION}",
         )
-    return Poll(
+    return CouncilPoll(
         project=project,
         motion=motion,
         transition=transition,
         election=council.election,
         members=members,
-        member_set_hash=_hash_members(members) if members or motion == quorum.APPROVE else "",
+        member_set_hash=_hash_members(members) if members or motion == quorum.APPROVE_MOTION else "",
         threshold=council.threshold,
         electors=tuple(name for name in council.electorate if holds(known(name), "elector", project)),
         lacking=lacking,
     )
 
 
-def roles_of(council: Council) -> tuple[str, ...]:
+def list_claimable_roles(council: Council) -> tuple[str, ...]:
     """Return every role that may be claimed: first the planned ones, which are required, then the optional ones."""
     return council.planned_roles + (council.formation.optional_roles if council.formation is not None else ())
 
 
-def is_settled(council: Council, vote: quorum.Vote) -> bool:
+def is_vote_already_certified(council: Council, vote: quorum.SubmittedVote) -> bool:
     """Say whether the vote is for the same member set that this election has already certified."""
     held = council.certificate
-    if held is None or vote.vote != quorum.APPROVE:
+    if held is None or vote.vote != quorum.APPROVE_MOTION:
         return False
     return (vote.election, vote.member_set_hash) == (held.election, held.member_set_hash)
 

@@ -20,9 +20,9 @@ from swoosh.board_council import BoardCouncil, end_cycle, is_planning, is_runnin
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_description import describe_council
 from swoosh.hashing import digest
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import Address, Agreement, Count, Inputs, Word, check_distinct
-from swoosh.state import BoardPlan, BoardRule, BoardTask, CycleOutcome, Execution, Plan, Submission
+from swoosh.state import BoardPlan, BoardRule, BoardTask, CycleOutcome, Execution, Plan, SlurpSubmission
 
 _NO_CYCLE = "the project has no cycle on the board; `swoosh projects` shows what it waits for"
 
@@ -78,7 +78,7 @@ def tasks_plannable(c: Context) -> Verdict:
         return refused(f"the plan is for cycle {c.inputs.cycle}, but this is cycle {council.cycle}")
     if unfit := [name for name in named if name not in tasks or not council.can_plan(tasks[name], tasks)]:
         return refused(f"task {unfit[0]} is not running or submitted, and no member can begin it; leave it out")
-    left_out = {name for name, _ in tasks.where(_is_begun)}.difference(named)
+    left_out = {name for name, _ in tasks.iter_matching(_is_begun)}.difference(named)
     if left_out and len(named) < limits.PLANNED_TASKS_MAX:
         return refused(f"task {min(left_out)} is running or submitted; name it too")
     if not named and not council.list_unsubmitted(tasks):
@@ -233,7 +233,7 @@ def submit_cycle_work(c: Context) -> Mapping[str, Any]:
     delivered = (*planned.delivered, *council.list_unsubmitted(c.regions.tasks.entries))
     plan = replace(_get_plan(c), board=replace(planned, delivered=delivered))
     artifact = digest("delivered", [[each.task, each.commit, each.merged, each.pull_request] for each in delivered])
-    submission = Submission(plan.plan_hash, c.window_id, (artifact,), c.principal)
+    submission = SlurpSubmission(plan.plan_hash, c.window_id, (artifact,), c.principal)
     submissions = (*c.regions.execution.submissions, submission)[-limits.SUBMISSIONS_KEPT :]
     return {"execution": replace(_enter_window(c, plan), submissions=submissions)}
 
@@ -274,7 +274,7 @@ def _describe(c: Context) -> BoardCouncil | None:
 
 def _may_agents_begin(c: Context) -> bool:
     board = c.regions.tasks
-    return not (board.rules.paused or budgets.day_spent(board.rules, board.usage, c.now_ms))
+    return not (board.rules.paused or budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms))
 
 
 def _require_none_left(council: BoardCouncil, left: Sequence[str], what: str) -> Verdict:
@@ -283,7 +283,9 @@ def _require_none_left(council: BoardCouncil, left: Sequence[str], what: str) ->
         return passed(f"no task is {what}")
     if council.is_past_deadline:
         return passed(f"the deadline is past; {len(left)} tasks are left to a later cycle")
-    return refused(f"task {left[0]} is {what}; wait for that, or for the deadline at {time_text(council.deadline_ms)}")
+    return refused(
+        f"task {left[0]} is {what}; wait for that, or for the deadline at {format_timestamp(council.deadline_ms)}"
+    )
 
 
 def _enter_window(c: Context, plan: Plan) -> Execution:

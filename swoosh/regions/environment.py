@@ -25,13 +25,13 @@ from msgspec.structs import replace
 
 from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.guards import asset_in_flight, said, signed_by_operator
+from swoosh.guards import find_pending_asset, said, signed_by_operator
 from swoosh.hashing import digest
 from swoosh.inputs import Count, Inputs, OptionalText, Word, check_distinct, check_hashes, check_names
 from swoosh.merkle import MerkleMap
 from swoosh.state import Asset, Trial
 
-POOL = "default"
+DEFAULT_CAPACITY_POOL = "default"
 
 
 class SagaStep(NamedTuple):
@@ -42,7 +42,7 @@ class SagaStep(NamedTuple):
     requests: bool
 
 
-_STEPS = {
+_SAGA_STEPS_BY_TRANSITION = {
     "ENVIRONMENT_EFFECT_REQUESTED": SagaStep(("ALLOCATED",), "REQUESTED", requests=True),
     "ENVIRONMENT_EFFECT_CONFIRMED": SagaStep(("REQUESTED",), "CONFIRMED", requests=False),
     "ENVIRONMENT_EFFECT_REVERT_REQUESTED": SagaStep(("REQUESTED", "CONFIRMED"), "REVERTING", requests=True),
@@ -97,7 +97,7 @@ class AssetReceipt(Inputs, frozen=True):
 
 @inputs
 class EnvironmentBuilt(Inputs, frozen=True):
-    """Gives the hash of what was built."""
+    """Gives the hash of the environment that was built."""
 
     environment_hash: str
 
@@ -133,10 +133,10 @@ def record_trial(c: Context) -> Mapping[str, Any]:
 def capacity_available(c: Context) -> Verdict:
     """Reads the capacity fact and the project's quota; refuses more than is free or allowed."""
     wanted, quota = sum(asset.units for asset in c.inputs.assets), c.registry.setting("project_quota_units")
-    fact = c.fresh("capacity", POOL)
+    fact = c.fresh("capacity", DEFAULT_CAPACITY_POOL)
     if fact is None:
-        return refused(f"the free capacity of pool {POOL} is unknown; wait for its provider to report")
-    free = said(fact, facts.Capacity).units_free
+        return refused(f"the free capacity of pool {DEFAULT_CAPACITY_POOL} is unknown; wait for its provider to report")
+    free = said(fact, facts.CapacityFact).units_free
     faults = []
     if wanted > quota:
         faults.append(f"the assets need {wanted} units, but the project may use {quota} (setting project_quota_units)")
@@ -151,7 +151,7 @@ def capacity_available(c: Context) -> Verdict:
 def saga_step_next(c: Context) -> Verdict:
     """Reads the assets; refuses a step that is not the named asset's next one, and any step while another request
     awaits its confirmation."""
-    step, name, assets = _STEPS[c.transition.name], c.inputs.asset, c.regions.environment.assets
+    step, name, assets = _SAGA_STEPS_BY_TRANSITION[c.transition.name], c.inputs.asset, c.regions.environment.assets
     asset = assets.get(name)
     if asset is None:
         return refused(f"there is no asset {name}")
@@ -159,7 +159,7 @@ def saga_step_next(c: Context) -> Verdict:
         return refused(f"asset {name} is {asset.state}; this step needs it to be {' or '.join(step.sources)}")
     if not step.requests:
         return _require_matching_receipt(c, asset)
-    other = asset_in_flight(c.regions.environment)
+    other = find_pending_asset(c.regions.environment)
     if other not in (None, name):
         return refused(f"asset {other} is still {assets[other].state}; assets are changed one at a time")
     if c.inputs.effect == asset.effect:
@@ -238,7 +238,7 @@ def no_fault_reported(c: Context) -> Verdict:
 def assets_present_or_unneeded_v2(c: Context) -> Verdict:
     """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
     assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
-    environment, capacity = c.regions.environment, c.registry.fact("capacity", POOL)
+    environment, capacity = c.regions.environment, c.registry.fact("capacity", DEFAULT_CAPACITY_POOL)
     if environment.assets:
         return _require_asset_states(c, ("CONFIRMED",))
     is_offered = capacity is not None and capacity.expires_at > c.now_ms - facts.KEPT_MS
@@ -263,14 +263,14 @@ def allocate(c: Context) -> Mapping[str, Any]:
 @effect
 def saga_step(c: Context) -> Mapping[str, Any]:
     """Move the asset to the step's state. Store the name and log index of a request, or the receipt of an answer."""
-    step, assets, sent = _STEPS[c.transition.name], c.regions.environment.assets, c.inputs
+    step, assets, sent = _SAGA_STEPS_BY_TRANSITION[c.transition.name], c.regions.environment.assets, c.inputs
     news = {"effect": sent.effect, "index": c.log_index} if step.requests else {"receipt": sent.receipt}
     return _change_environment(c, assets=assets.set(sent.asset, replace(assets[sent.asset], state=step.target, **news)))
 
 
 @effect
 def record_environment(c: Context) -> Mapping[str, Any]:
-    """Record the hash of what was built."""
+    """Record the hash of the environment that was built."""
     return _change_environment(c, environment_hash=c.inputs.environment_hash)
 
 

@@ -21,7 +21,7 @@ from swoosh.board_council import end_cycle
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.council_review import APPROVE, REJECT, CouncilReview
 from swoosh.guards import is_revoked, signed_by_operator
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import (
     Address,
     Agreement,
@@ -34,10 +34,10 @@ from swoosh.inputs import (
     check_names,
 )
 from swoosh.merkle import MerkleMap
-from swoosh.state import CycleOutcome, Execution, FinishedTask, Plan, Results, Submission, Task
+from swoosh.state import CouncilResultsRegion, CycleOutcome, Execution, FinishedTask, Plan, SlurpSubmission, Task
 from swoosh.state import Verdict as Review
 
-Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
+DurationMs = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
 
 # --- inputs -----------------------------------------------------------------------------------------------------------
 
@@ -53,9 +53,9 @@ class PlanLock(Agreement, frozen=True):
     plan_hash: str
     tasks: Annotated[dict[str, Text], Meta(min_length=1, max_length=limits.TASKS_MAX)]
     plan_beats: Count = 0
-    plan_ms: Duration = 0
+    plan_ms: DurationMs = 0
     claim_beats: Count = 0
-    claim_ms: Duration = 0
+    claim_ms: DurationMs = 0
 
     def __post_init__(self) -> None:
         Agreement.__post_init__(self)
@@ -154,7 +154,7 @@ def lock_plan_v2(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(_enter_window(c), plan=plan, tasks=tasks), "results": results}
 
 
-def _free_task_ids(results: Results, tasks: MerkleMap[Task]) -> Results:
+def _free_task_ids(results: CouncilResultsRegion, tasks: MerkleMap[Task]) -> CouncilResultsRegion:
     """Rename the finished tasks that have the id of one of these tasks."""
     entries = results.entries
     for name in tasks:
@@ -166,7 +166,7 @@ def _free_task_ids(results: Results, tasks: MerkleMap[Task]) -> Results:
     return replace(results, entries=entries)
 
 
-def _add_finished_tasks(c: Context, *, delivered: bool) -> Results:
+def _add_finished_tasks(c: Context, *, delivered: bool) -> CouncilResultsRegion:
     """Add the finished tasks of the plan that ends now to the results."""
     execution, cycle = c.regions.execution, c.regions.cycle
     assert execution.plan is not None, "every phase in which a plan can end has one"
@@ -205,7 +205,7 @@ def task_open(c: Context) -> Verdict:
 @guard
 def agent_seated(c: Context) -> Verdict:
     """Reads the members; refuses a signer that is not a member of the council."""
-    role = _get_seats(c).get(c.principal)
+    role = _get_roles_by_principal(c).get(c.principal)
     if role is None:
         return refused(f"{c.principal} is not a member of the council")
     return passed(f"{c.principal} is seated as {role}")
@@ -344,7 +344,7 @@ def reviewer_v3(c: Context) -> Verdict:
     """Reads the members whose keys are not revoked; refuses unless one of them or an operator signs."""
     if signed_by_operator(c):
         return passed("an operator judges, whose verdict decides alone")
-    role = _get_review(c).seats.get(c.principal)
+    role = _build_council_review(c).seats.get(c.principal)
     if role is None:
         return refused(f"{c.principal} is not a member of the council, so it cannot review")
     return passed(f"{c.principal} is seated as {role}")
@@ -354,7 +354,7 @@ def reviewer_v3(c: Context) -> Verdict:
 def rejections_threshold_v3(c: Context) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
-    review, tasks = _get_review(c), c.regions.execution.tasks
+    review, tasks = _build_council_review(c), c.regions.execution.tasks
     rejected = sorted(name for name, task in tasks.entries() if review.is_rejected(task))
     if not tasks:
         return refused("the plan has no tasks of its own that could be rejected")
@@ -368,7 +368,7 @@ def rejections_threshold_v3(c: Context) -> Verdict:
 def approvals_threshold_v3(c: Context) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have approved each task. If reviews are optional, a finished task that nobody has rejected passes too."""
-    review, tasks = _get_review(c), c.regions.execution.tasks
+    review, tasks = _build_council_review(c), c.regions.execution.tasks
     lacking = [name for name, task in tasks.entries() if not review.is_approved(task)]
     if lacking:
         first = min(lacking)
@@ -384,7 +384,10 @@ def approvals_threshold_v3(c: Context) -> Verdict:
 def record_approval_v2(c: Context) -> Mapping[str, Any]:
     """Record the reviewer's latest verdict on each named task. An operator's verdict replaces that of any operator."""
     execution, is_operator = _enter_window(c), signed_by_operator(c)
-    verdict, seats = Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET), _get_seats(c)
+    verdict, seats = (
+        Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET),
+        _get_roles_by_principal(c),
+    )
     changed = []
     for name in c.inputs.tasks:
         task = execution.tasks[name]
@@ -401,7 +404,7 @@ def record_approval_v2(c: Context) -> Mapping[str, Any]:
 def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
     """Open the rejected tasks again, and keep the reasons. If such a task was still claimed, its result counts as a
     late one. The other tasks keep an operator's approval, and lose the members' verdicts."""
-    execution, review = _enter_window(c), _get_review(c)
+    execution, review = _enter_window(c), _build_council_review(c)
     changed = []
     for name, task in execution.tasks.entries():
         if review.is_rejected(task):
@@ -418,7 +421,7 @@ def reopen_rejected_v3(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(execution, tasks=execution.tasks.update(changed))}
 
 
-def _get_review(c: Context) -> CouncilReview:
+def _build_council_review(c: Context) -> CouncilReview:
     return CouncilReview(c.project, c.regions, c.registry)
 
 
@@ -442,7 +445,7 @@ def artifact_hashes(c: Context) -> Verdict:
 @guard
 def new_window(c: Context) -> Verdict:
     """Reads the current time window; refuses if it is unknown, or if it is the one in which the project last worked."""
-    opening = windows.renewed(c.window_id, c.regions.execution.active_window_id, c.registry, c.now_ms)
+    opening = windows.check_window_is_new(c.window_id, c.regions.execution.active_window_id, c.registry, c.now_ms)
     return Verdict(opening.ok, (opening.reason,), opening.facts)
 
 
@@ -450,7 +453,7 @@ def new_window(c: Context) -> Verdict:
 def record_submission(c: Context) -> Mapping[str, Any]:
     """Record the artifacts, the plan and the window of the submission."""
     held = _enter_window(c)
-    submitted = Submission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
+    submitted = SlurpSubmission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
     return {"execution": replace(held, submissions=(*held.submissions, submitted)[-limits.SUBMISSIONS_KEPT :])}
 
 
@@ -496,13 +499,13 @@ def _describe_unknown_task(name: str) -> str:
     return f"the plan has no task {name}"
 
 
-def _is_of_this_cycle(submission: Submission, held: Execution) -> bool:
+def _is_of_this_cycle(submission: SlurpSubmission, held: Execution) -> bool:
     """Say whether the submission was made under the present plan and in the active window."""
     plan_hash = held.plan.plan_hash if held.plan else ""
     return submission.plan_hash == plan_hash and submission.window_id == held.active_window_id
 
 
-def _get_seats(c: Context) -> dict[str, str]:
+def _get_roles_by_principal(c: Context) -> dict[str, str]:
     """Return the role of each member, by its principal."""
     return {member.principal: member.role for member in c.regions.council.members}
 
@@ -518,5 +521,5 @@ def _is_deadline_past(c: Context, beat: int, ms: int) -> bool:
 
 def _describe_deadline(beat: int, ms: int) -> str:
     bounds = [f"beat {beat}"] if beat else []
-    bounds += [time_text(min(ms, limits.HLC_MS_MAX))] if ms else []
+    bounds += [format_timestamp(min(ms, limits.HLC_MS_MAX))] if ms else []
     return " or ".join(bounds)

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.guards import is_grave, said, was_released
+from swoosh.guards import is_blocking_severity, is_finding_released, said
 from swoosh.inputs import Address, Inputs, Text, Word, check_names
-from swoosh.state import Ingestion, Version
+from swoosh.state import ContentVersion, IngestionRegion
 
 SourceList = Annotated[tuple[Address, ...], Meta(max_length=limits.SOURCES_MAX)]
 
@@ -56,9 +56,9 @@ def content_clear(c: Context) -> Verdict:
         return passed(f"no finding stands against {candidate}")
     finding = said(fact, facts.Finding)
     seen = f"{finding.rule[:80]} found {finding.severity[:40]} in {candidate} at {finding.location[:80] or 'no place'}"
-    if not is_grave(finding.severity):
+    if not is_blocking_severity(finding.severity):
         return passed(f"{seen}, which policy lets through", facts=(fact.digest,))
-    if was_released(c.regions.policy, finding.rule, finding.location, finding.value_hash):
+    if is_finding_released(c.regions.policy, finding.rule, finding.location, finding.value_hash):
         return passed(f"{seen}, which a policy signer released", facts=(fact.digest,))
     return refused(f"{seen}; propose INGESTION_REJECTED, then fetch other content", facts=(fact.digest,))
 
@@ -145,15 +145,15 @@ def roll_back_index(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _find_version_to_return_to(held: Ingestion) -> Version | None:
+def _find_version_to_return_to(held: IngestionRegion) -> ContentVersion | None:
     """Return the version before the pinned one, or the pinned one itself while a new one is being built."""
     choices = held.previous if held.phase == "READY" else _get_pinned_version(held)
     return choices[-1] if choices else None
 
 
-def _get_pinned_version(held: Ingestion) -> tuple[Version, ...]:
+def _get_pinned_version(held: IngestionRegion) -> tuple[ContentVersion, ...]:
     """Return a tuple with the pinned version, or an empty one if there is none."""
-    return (Version(held.content_version, held.content_hash),) if held.content_hash else ()
+    return (ContentVersion(held.content_version, held.content_hash),) if held.content_hash else ()
 
 
 def _sort_distinct(addresses: tuple[str, ...]) -> tuple[str, ...]:

@@ -22,7 +22,7 @@ from swoosh.inputs import Inputs, Principal, Word, check_distinct, check_names
 from swoosh.merkle import MerkleMap
 from swoosh.state import Identity
 
-_ASK_AGAIN = "ask for a new one"
+_NEW_INVITATION_HINT = "ask for a new one"
 
 
 @inputs
@@ -38,8 +38,8 @@ class Invitation(Inputs, frozen=True):
     def __post_init__(self) -> None:
         check_names("name", self.name)
         check_distinct("roles", self.roles)
-        if not all(role in delegation.GRANTABLE for role in self.roles):
-            raise ValueError(f"roles: an invitation can only give {', '.join(delegation.GRANTABLE)}")
+        if not all(role in delegation.GRANTABLE_ROLES for role in self.roles):
+            raise ValueError(f"roles: an invitation can only give {', '.join(delegation.GRANTABLE_ROLES)}")
         try:
             if proposal.project_id(self.project) == proposal.CLUSTER:
                 raise ValueError(f"project: an invitation is for one project, and {proposal.CLUSTER} is none")
@@ -49,7 +49,7 @@ class Invitation(Inputs, frozen=True):
 
 @inputs
 class InvitedKey(Inputs, frozen=True):
-    """Gives the public key of whoever joins."""
+    """Gives the public key of the person or machine that joins."""
 
     principal: Principal
 
@@ -70,8 +70,10 @@ def key_new(c: Context) -> Verdict:
     """Reads the identities; refuses a malformed key, a key that was registered before, and any key once the limit on
     identities is reached."""
     entries = _get_identities(c)
-    if principal.key_of(c.inputs.principal) is None:
-        return refused(f"{c.inputs.principal!r} is not a public key; write it as {principal.CANONICAL}<64 hex digits>")
+    if principal.parse_public_key(c.inputs.principal) is None:
+        return refused(
+            f"{c.inputs.principal!r} is not a public key; write it as {principal.CANONICAL_PREFIX}<64 hex digits>"
+        )
     if held := entries.get(principal.normalise(c.inputs.principal)):
         return refused(f"this key was registered before, as {held.name}; use a new key")
     if len(entries) >= limits.IDENTITIES_MAX:
@@ -95,10 +97,12 @@ def invitation_open(c: Context) -> Verdict:
     if held is None or not held.expires_ms:
         return refused(f"{c.signer} is no invitation")
     if held.used_by:
-        return refused(f"the invitation for {held.name} has been used already, and works only once; {_ASK_AGAIN}")
+        return refused(
+            f"the invitation for {held.name} has been used already, and works only once; {_NEW_INVITATION_HINT}"
+        )
     if held.expires_ms <= c.now_ms:
         ago = duration_text(c.now_ms - held.expires_ms)
-        return refused(f"the invitation for {held.name} expired {ago} ago; {_ASK_AGAIN}")
+        return refused(f"the invitation for {held.name} expired {ago} ago; {_NEW_INVITATION_HINT}")
     return passed(f"the invitation for {held.name} is open")
 
 
@@ -108,7 +112,7 @@ def agent_fits(c: Context) -> Verdict:
     held = _get_identities(c).get(c.signer)
     if held is None or not held.registered_by:
         return refused(f"{c.signer} did not join by an invitation")
-    if len(delegation.agent_of(held, c.inputs.name).name) > limits.NAME_CHARS_MAX:
+    if len(delegation.build_agent_identity(held, c.inputs.name).name) > limits.NAME_CHARS_MAX:
         return refused(f"with -{held.name}, the name has more than {limits.NAME_CHARS_MAX} characters; shorten it")
     count = sum(1 for _ in _list_keys_registered_by(_get_identities(c), c.signer))
     if count >= limits.INVITED_AGENTS_MAX:
@@ -120,7 +124,9 @@ def agent_fits(c: Context) -> Verdict:
 def issue_invitation(c: Context) -> Mapping[str, Any]:
     """Register the invitation, and revoke unused ones for the same name."""
     sent = c.inputs
-    new = replace(delegation.invitation(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms)
+    new = replace(
+        delegation.build_invitation_identity(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms
+    )
     replaced = {
         key: replace(held, revoked=True)
         for key, held in _get_identities(c).entries()
@@ -133,14 +139,14 @@ def issue_invitation(c: Context) -> Mapping[str, Any]:
 def accept_invitation(c: Context) -> Mapping[str, Any]:
     """Register the key with what the invitation gives, and mark the invitation as used."""
     held, key = _get_identities(c)[c.signer], principal.normalise(c.inputs.principal)
-    joined = replace(delegation.invited_by(held), registered_by=c.signer)
+    joined = replace(delegation.build_invited_identity(held), registered_by=c.signer)
     return _store_identities(c, {c.signer: replace(held, used_by=key), key: joined})
 
 
 @effect
 def register_agent(c: Context) -> Mapping[str, Any]:
     """Register the key as an agent of the signer, in the signer's project."""
-    agent = delegation.agent_of(_get_identities(c)[c.signer], c.inputs.name)
+    agent = delegation.build_agent_identity(_get_identities(c)[c.signer], c.inputs.name)
     return _store_identities(c, {principal.normalise(c.inputs.principal): replace(agent, registered_by=c.signer)})
 
 

@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from swoosh import facts, limits
 from swoosh.catalog import Context, Verdict, effect, guard, passed, refused
-from swoosh.facts import Known
+from swoosh.facts import StoredFact
 from swoosh.guards import said
-from swoosh.hlc import duration_text, time_text
+from swoosh.hlc import duration_text, format_timestamp
 
-_DENIALS = ("denied", "suspended")
+_DENIED_STATUSES = ("denied", "suspended")
 
 
 @guard
@@ -28,7 +28,7 @@ def license_active(c: Context) -> Verdict:
     fact = _get_license_fact(c)
     if fact is None:
         return refused("the license authority has not answered yet; the leader's GET /health says why, in providers")
-    if not is_active(fact, c.now_ms):
+    if not is_license_active(fact, c.now_ms):
         return refused(
             f"{_describe_for_refusal(c, fact)}; wait for a new answer that says active", facts=(fact.digest,)
         )
@@ -63,7 +63,7 @@ def license_unavailable(c: Context) -> Verdict:
     fact = _get_license_fact(c)
     if fact is None:
         return passed("no license fact is held")
-    if is_active(fact, c.now_ms):
+    if is_license_active(fact, c.now_ms):
         return refused(f"{_describe_for_refusal(c, fact)}; the grace period begins when it ends", facts=(fact.digest,))
     if _is_denial(fact):
         return refused(
@@ -81,12 +81,12 @@ def grace_over_or_denied(c: Context) -> Verdict:
         return passed(_describe_for_record(c, fact), facts=(fact.digest,))
     if grace.phase != "GRACE":
         return refused("the license was not denied, and its grace period has not begun; propose LICENSE_GRACE first")
-    if fact is not None and is_active(fact, c.now_ms):
+    if fact is not None and is_license_active(fact, c.now_ms):
         return refused(f"{_describe_for_refusal(c, fact)}; propose LICENSE_RENEWED", facts=(fact.digest,))
     if c.now_ms < grace.grace_until:
         left = duration_text(grace.grace_until - c.now_ms)
-        return refused(f"the grace period lasts until {time_text(grace.grace_until)}; wait another {left}")
-    return passed(f"grace ended at {time_text(grace.grace_until)}")
+        return refused(f"the grace period lasts until {format_timestamp(grace.grace_until)}; wait another {left}")
+    return passed(f"grace ended at {format_timestamp(grace.grace_until)}")
 
 
 @effect
@@ -101,7 +101,7 @@ def begin_grace(c: Context) -> Mapping[str, Any]:
     """Start the grace period at the end of the last license, or now if that has passed. The authority may grant
     more."""
     fact = _get_license_fact(c)
-    body = said(fact, facts.License) if fact else None
+    body = said(fact, facts.LicenseFact) if fact else None
     ended = max(c.now_ms, body.valid_until if body else 0)
     until = max(ended + c.registry.setting("license_grace_ms"), body.grace_until if body else 0)
     return {"license": replace(c.regions.license, grace_until=min(until, limits.HLC_MS_MAX))}
@@ -113,46 +113,46 @@ def expire_license(c: Context) -> Mapping[str, Any]:
     return {"license": replace(c.regions.license, fact_digest="", grace_until=0)}
 
 
-def _get_license_fact(c: Context) -> Known | None:
+def _get_license_fact(c: Context) -> StoredFact | None:
     return c.registry.fact("license", c.registry.cluster_id)
 
 
-def is_active(fact: Known | None, now_ms: int) -> bool:
+def is_license_active(fact: StoredFact | None, now_ms: int) -> bool:
     """Say whether a license is in force at this time: an unexpired fact says so, and its ``valid_until`` is ahead."""
     if fact is None:
         return False
-    body = said(fact, facts.License)
+    body = said(fact, facts.LicenseFact)
     return body.status == "active" and min(fact.expires_at, body.valid_until) > now_ms
 
 
-def open_until(fact: Known | None, grace_ms: int) -> int:
+def compute_outbound_deadline_ms(fact: StoredFact | None, grace_ms: int) -> int:
     """Return the time in milliseconds at which outbound traffic ends: after the grace period, or at once if denied."""
     if fact is None or _is_denial(fact):
         return 0
-    body = said(fact, facts.License)
+    body = said(fact, facts.LicenseFact)
     return max(body.valid_until + grace_ms, body.grace_until)
 
 
-def lapsed(fact: Known | None, now_ms: int, grace_ms: int) -> str | None:
+def explain_lapsed_license(fact: StoredFact | None, now_ms: int, grace_ms: int) -> str | None:
     """Say why outbound traffic is blocked at this time. Return None during the license and its grace period."""
-    until = open_until(fact, grace_ms)
+    until = compute_outbound_deadline_ms(fact, grace_ms)
     if now_ms < until:
         return None
     if fact is None:
         return "the license authority has not answered yet"
-    body = said(fact, facts.License)
+    body = said(fact, facts.LicenseFact)
     if _is_denial(fact):
         return f"license {body.license_id[:80]} is {body.status}"
     return f"license {body.license_id[:80]} has ended, and its grace period ended at {_format_time(until)}"
 
 
-def _is_denial(fact: Known) -> bool:
-    return said(fact, facts.License).status in _DENIALS
+def _is_denial(fact: StoredFact) -> bool:
+    return said(fact, facts.LicenseFact).status in _DENIED_STATUSES
 
 
-def _describe_for_refusal(c: Context, fact: Known) -> str:
+def _describe_for_refusal(c: Context, fact: StoredFact) -> str:
     """Describe what the license authority has said, for a refusal."""
-    body = said(fact, facts.License)
+    body = said(fact, facts.LicenseFact)
     text = f"license {body.license_id[:80]} is {body.status[:40]}"
     if _is_denial(fact):
         text = f"the license authority said no: {text}"
@@ -162,12 +162,12 @@ def _describe_for_refusal(c: Context, fact: Known) -> str:
     return f"{text} (this answer is {duration_text(late_ms)} out of date)" if late_ms > 0 else text
 
 
-def _describe_for_record(c: Context, fact: Known) -> str:
+def _describe_for_record(c: Context, fact: StoredFact) -> str:
     """Describe the license for a guard that passes. Decision Records store this text, so it must not change."""
-    body = said(fact, facts.License)
+    body = said(fact, facts.LicenseFact)
     stale = f", itself stale for {c.now_ms - fact.expires_at} ms" if fact.expires_at <= c.now_ms else ""
     return f"license {body.license_id[:80]} is {body.status[:40]} until {_format_time(body.valid_until)}{stale}"
 
 
 def _format_time(ms: int) -> str:
-    return time_text(max(0, min(ms, limits.HLC_MS_MAX)))
+    return format_timestamp(max(0, min(ms, limits.HLC_MS_MAX)))

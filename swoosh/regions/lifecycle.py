@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swoosh import limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.guards import asset_in_flight
+from swoosh.guards import find_pending_asset
 from swoosh.inputs import DescribedFormation, Inputs, check_distinct, check_names
 from swoosh.schema import SCHEMA_HASH
 
@@ -40,7 +40,7 @@ class DescribedProject(Inputs, frozen=True):
 @guard
 def sagas_at_rest(c: Context) -> Verdict:
     """Reads the assets; refuses while a request to create or remove one awaits its confirmation."""
-    moving = asset_in_flight(c.regions.environment)
+    moving = find_pending_asset(c.regions.environment)
     if moving:
         seen = c.regions.environment.assets[moving].state
         return refused(f"asset {moving} is still {seen}; confirm or revert its effect first")
@@ -50,7 +50,7 @@ def sagas_at_rest(c: Context) -> Verdict:
 @effect
 def create_project(c: Context) -> Mapping[str, Any]:
     """Record the brief, and the chart the project was created under."""
-    meta = state.Meta(
+    meta = state.MetaRegion(
         version=c.registry.cluster.chart.version,
         schema_hash=SCHEMA_HASH,
         chart_hash=c.chart_hash,

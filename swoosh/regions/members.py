@@ -16,13 +16,13 @@ from swoosh import limits, principal
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Inputs, Principal, check_distinct
 from swoosh.principal import NODE_ROLES
-from swoosh.state import ClusterMember, Identity, MemberChange, Members, NewMember
+from swoosh.state import ClusterMember, Identity, MemberChange, MembersRegion, NewMember
 
 BEGUN, CANCELLED = "MEMBER_CHANGE_BEGUN", "MEMBER_CHANGE_CANCELLED"
 SEALED, FINISHED = "MEMBER_CHANGE_SEALED", "MEMBER_CHANGE_FINISHED"
 
-NAME_PATTERN = r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z"
-NodeName = Annotated[str, Meta(pattern=NAME_PATTERN)]
+NODE_NAME_PATTERN = r"^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z"
+NodeName = Annotated[str, Meta(pattern=NODE_NAME_PATTERN)]
 
 
 class NewNode(Inputs, frozen=True):
@@ -70,7 +70,7 @@ class Seal(ChangeName, frozen=True):
 def next_members_sound(c: Context) -> Verdict:
     """Reads the members and identities; refuses a second change, a size other than 1, 3 or 5, and a name or key that
     was used before."""
-    held, sent = _members(c), c.inputs
+    held, sent = _get_members(c), c.inputs
     if held.change:
         return refused(f"a change to {', '.join(held.change.members)} is in progress; finish or cancel it first")
     new = sorted(set(sent.members) - set(held.nodes))
@@ -88,7 +88,7 @@ def next_members_sound(c: Context) -> Verdict:
 @guard
 def change_unsealed(c: Context) -> Verdict:
     """Reads the change of members; refuses unless the named one is in progress and not sealed."""
-    change = _members(c).change
+    change = _get_members(c).change
     if not change or change.begun_at != c.inputs.begun_at:
         return refused("this change of members is not in progress")
     if change.sealed_at:
@@ -100,7 +100,7 @@ def change_unsealed(c: Context) -> Verdict:
 def seal_sound(c: Context) -> Verdict:
     """Reads the change and the identities; refuses a seal that does not name exactly the next members, and new keys
     that were registered meanwhile."""
-    change = _members(c).change
+    change = _get_members(c).change
     if not change or change.begun_at >= c.log_index:
         return refused("the change must have begun in an earlier log entry")
     faults = list(_describe_unusable_keys(c, {name: each.principal for name, each in change.adding.items()}))
@@ -112,7 +112,7 @@ def seal_sound(c: Context) -> Verdict:
 @guard
 def change_sealed(c: Context) -> Verdict:
     """Reads the change of members; refuses unless an earlier log entry has sealed the named one."""
-    change = _members(c).change
+    change = _get_members(c).change
     if not change or change.begun_at != c.inputs.begun_at or not 0 < change.sealed_at < c.log_index:
         return refused("no earlier log entry has sealed this change, or it is finished already")
     return passed("the new members have committed this entry, so a majority of them holds the seal")
@@ -121,7 +121,7 @@ def change_sealed(c: Context) -> Verdict:
 @effect
 def begin_member_change(c: Context) -> Mapping[str, Any]:
     """Record the next members. The new ones may fetch the log from now on."""
-    held, sent = _members(c), c.inputs
+    held, sent = _get_members(c), c.inputs
     adding = {
         name: NewMember(each.host, each.port, principal.normalise(each.principal)) for name, each in sent.adding.items()
     }
@@ -132,7 +132,7 @@ def begin_member_change(c: Context) -> Mapping[str, Any]:
 @effect
 def cancel_member_change(c: Context) -> Mapping[str, Any]:
     """Forget the change. The names of its new nodes are used up, because certificates for them exist."""
-    held = _members(c)
+    held = _get_members(c)
     assert held.change
     retired = (held.retired or {}) | dict.fromkeys(held.change.adding, c.log_index)
     return {"members": replace(held, change=UNSET, retired=retired or UNSET)}
@@ -141,7 +141,7 @@ def cancel_member_change(c: Context) -> Mapping[str, Any]:
 @effect
 def seal_member_change(c: Context) -> Mapping[str, Any]:
     """Put the next members in force, register the new nodes' keys, and revoke those of the removed nodes."""
-    held, identities = _members(c), c.registry.cluster.identities
+    held, identities = _get_members(c), c.registry.cluster.identities
     change = held.change
     assert change
     staying = {name: member for name, member in held.nodes.items() if name in change.members}
@@ -166,7 +166,7 @@ def seal_member_change(c: Context) -> Mapping[str, Any]:
 @effect
 def finish_member_change(c: Context) -> Mapping[str, Any]:
     """Forget the change. Removed nodes are not needed any more."""
-    return {"members": replace(_members(c), change=UNSET)}
+    return {"members": replace(_get_members(c), change=UNSET)}
 
 
 def _list_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[str, Identity]]:
@@ -186,13 +186,13 @@ def _list_identity_changes(c: Context, change: MemberChange) -> Iterator[tuple[s
 def _describe_unusable_keys(c: Context, keys: Mapping[str, str]) -> Iterator[str]:
     entries = c.registry.cluster.identities.entries
     for name, key in sorted(keys.items()):
-        if principal.key_of(key) is None:
-            yield f"the key of {name} is not a public key; write it as {principal.CANONICAL}<64 hex digits>"
+        if principal.parse_public_key(key) is None:
+            yield f"the key of {name} is not a public key; write it as {principal.CANONICAL_PREFIX}<64 hex digits>"
         elif principal.normalise(key) in entries:
             yield f"the key of {name} is registered already; a new node needs a new key"
     if len(entries) + len(keys) > limits.IDENTITIES_MAX:
         yield f"{len(entries)} identities are registered, which leaves no room for the new nodes' keys"
 
 
-def _members(c: Context) -> Members:
+def _get_members(c: Context) -> MembersRegion:
     return c.registry.cluster.members

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, choice, effect, guard, inputs, passed, refused
-from swoosh.guards import is_grave, was_released
+from swoosh.guards import is_blocking_severity, is_finding_released
 from swoosh.inputs import Address, Inputs, Principal, Text, Word, check_hashes, check_names
 from swoosh.state import PolicyFinding
 
@@ -81,13 +81,15 @@ class PolicyUpdate(Inputs, frozen=True):
 def breach_grave(c: Context) -> Verdict:
     """Reads the findings in the inputs; refuses unless one has the severity high, critical or quarantine, and has not
     been released before."""
-    grave = [finding for finding in c.inputs.findings if is_grave(finding.severity)]
+    grave = [finding for finding in c.inputs.findings if is_blocking_severity(finding.severity)]
     if not grave:
         words = ", ".join(sorted({finding.severity for finding in c.inputs.findings}))
         return refused(f"no finding is high, critical or quarantine, and policy allows the others: {words}")
     held = c.regions.policy
     counted = [
-        each for each in grave if each.principal or not was_released(held, each.rule, each.location, each.value_hash)
+        each
+        for each in grave
+        if each.principal or not is_finding_released(held, each.rule, each.location, each.value_hash)
     ]
     if not counted:
         return refused("a policy signer has released these findings; go on without them")
@@ -111,7 +113,7 @@ def findings_named(c: Context) -> Verdict:
 @choice
 def policy_verdict(c: Context) -> str:
     """The project stays QUARANTINED if the new policy still quarantines a recorded finding."""
-    return QUARANTINED if _still_forbidden(c) else CLEAR
+    return QUARANTINED if _list_still_forbidden_findings(c) else CLEAR
 
 
 @effect
@@ -137,7 +139,7 @@ def release_findings(c: Context) -> Mapping[str, Any]:
 def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     """Keep only the findings that the new policy still quarantines. The others are allowed until a later policy
     forbids them. What a person has released stays released."""
-    policy, sent, remaining = c.regions.policy, c.inputs, _still_forbidden(c)
+    policy, sent, remaining = c.regions.policy, c.inputs, _list_still_forbidden_findings(c)
     known = (*(policy.allowed or ()), *policy.findings)
     allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]
     return _change_policy(
@@ -150,7 +152,7 @@ def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     )
 
 
-def _still_forbidden(c: Context) -> tuple[PolicyFinding, ...]:
+def _list_still_forbidden_findings(c: Context) -> tuple[PolicyFinding, ...]:
     return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
 
 

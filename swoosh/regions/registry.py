@@ -17,22 +17,24 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.errors import Malformed
 from swoosh.facts import KINDS
 from swoosh.inputs import Address, Count, Inputs, OptionalText, Principal, Word, check_distinct, check_hashes
-from swoosh.state import ADDED_REGIONS, ClusterRegions, Flag, Identity, ProjectRegions
+from swoosh.state import ADDED_REGIONS, ClusterRegions, FeatureFlag, Identity, ProjectRegions
 
-_REGIONS = tuple(name for name in ProjectRegions.__struct_fields__ if name not in ("epoch", "hlc_last", *ADDED_REGIONS))
-ROLES = (
+_PROPOSER_ROLE_REGIONS = tuple(
+    name for name in ProjectRegions.__struct_fields__ if name not in ("epoch", "hlc_last", *ADDED_REGIONS)
+)
+IDENTITY_ROLES = (
     *("admin", "operator", "policy", "agent", "elector", "node"),
-    *(f"proposer:{region}" for region in ("*", *_REGIONS)),
+    *(f"proposer:{region}" for region in ("*", *_PROPOSER_ROLE_REGIONS)),
     *(f"provider:{kind}" for kind in ("*", *KINDS)),
 )
-ROUTES = ("legacy", "shadow", "swoosh")
-FLAGS = {
-    "route.council": ROUTES,
-    "route.ingestion": ROUTES,
-    "route.execution": ROUTES,
+ROUTE_MODES = ("legacy", "shadow", "swoosh")
+ALLOWED_FLAG_VALUES = {
+    "route.council": ROUTE_MODES,
+    "route.ingestion": ROUTE_MODES,
+    "route.execution": ROUTE_MODES,
     "bypass": ("on", "off"),
 }
-CLOCKS = "clocks"
+CLOCK_ACCEPTANCE_FLAG = "clocks"
 """CLOCK_ACCEPTED is recorded among the flags, under this name."""
 
 
@@ -52,7 +54,7 @@ class NewIdentity(Inputs, frozen=True):
         check_distinct("roles", self.roles)
         check_distinct("projects", self.projects)
         for project in self.projects:
-            _check_project(project)
+            _check_project_id(project)
 
 
 @inputs
@@ -67,12 +69,16 @@ class IdentityName(Inputs, frozen=True):
 def identity_sound(c: Context) -> Verdict:
     """Reads the identities; refuses a malformed or revoked key, an unknown role, and the role policy together with a
     node or provider role."""
-    sent, entries = c.inputs, _cluster(c).identities.entries
+    sent, entries = c.inputs, _get_cluster_regions(c).identities.entries
     faults = [
-        f"there is no role {role[:80]!r}; the roles are {', '.join(ROLES)}" for role in sent.roles if role not in ROLES
+        f"there is no role {role[:80]!r}; the roles are {', '.join(IDENTITY_ROLES)}"
+        for role in sent.roles
+        if role not in IDENTITY_ROLES
     ]
-    if principal.key_of(sent.principal) is None:
-        faults.append(f"{sent.principal!r} is not a public key; write it as {principal.CANONICAL}<64 hex digits>")
+    if principal.parse_public_key(sent.principal) is None:
+        faults.append(
+            f"{sent.principal!r} is not a public key; write it as {principal.CANONICAL_PREFIX}<64 hex digits>"
+        )
     if "policy" in sent.roles and any(role == "node" or role.startswith("provider:") for role in sent.roles):
         faults.append("the role policy is for a person's key, which cannot also have a node or provider role")
     held = entries.get(principal.normalise(sent.principal))
@@ -86,7 +92,7 @@ def identity_sound(c: Context) -> Verdict:
 @guard
 def identity_known(c: Context) -> Verdict:
     """Reads the identities; refuses a key that is not registered, or is already revoked."""
-    held = _cluster(c).identities.entries.get(principal.normalise(c.inputs.principal))
+    held = _get_cluster_regions(c).identities.entries.get(principal.normalise(c.inputs.principal))
     if held is None or held.revoked:
         return refused(f"{c.inputs.principal} is {'already revoked' if held else 'not registered'}")
     return passed(f"{held.name} is registered")
@@ -95,7 +101,7 @@ def identity_known(c: Context) -> Verdict:
 @guard
 def admin_remains(c: Context) -> Verdict:
     """Reads the identities; refuses to leave the cluster without an admin."""
-    entries, name = _cluster(c).identities.entries, principal.normalise(c.inputs.principal)
+    entries, name = _get_cluster_regions(c).identities.entries, principal.normalise(c.inputs.principal)
     held = entries.get(name)
     keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_make_identity(c.inputs))
     if held is None or not _is_admin(held) or keeps:
@@ -108,7 +114,7 @@ def admin_remains(c: Context) -> Verdict:
 @effect
 def add_identity(c: Context) -> Mapping[str, Any]:
     """Register the key. If it is registered already, replace its name, roles and projects."""
-    held = _cluster(c).identities
+    held = _get_cluster_regions(c).identities
     entries = held.entries.set(principal.normalise(c.inputs.principal), _make_identity(c.inputs))
     return {"identities": replace(held, entries=entries)}
 
@@ -148,10 +154,10 @@ def flag_sound(c: Context) -> Verdict:
     """Reads the inputs and the time; refuses an unknown flag or value, a bypass without an expiry time, and an expiry
     time for any other flag."""
     name, value, expires = c.inputs.name, c.inputs.value, c.inputs.expires_ms
-    if name not in FLAGS:
-        return refused(f"there is no flag {name!r}; the flags are {', '.join(FLAGS)}")
-    if value not in FLAGS[name]:
-        return refused(f"{name} must be one of {', '.join(FLAGS[name])}, not {value!r}")
+    if name not in ALLOWED_FLAG_VALUES:
+        return refused(f"there is no flag {name!r}; the flags are {', '.join(ALLOWED_FLAG_VALUES)}")
+    if value not in ALLOWED_FLAG_VALUES[name]:
+        return refused(f"{name} must be one of {', '.join(ALLOWED_FLAG_VALUES[name])}, not {value!r}")
     emergency = (name, value) == ("bypass", "on")
     if emergency and expires <= c.now_ms:
         return refused(f"a bypass must end by itself: set expires_ms to a time after {c.now_ms}")
@@ -170,7 +176,7 @@ class ClockAcceptance(Inputs, frozen=True):
 @guard
 def rollout_goes_on(c: Context) -> Verdict:
     """Reads the rollout's last stop sign; refuses to route a part to SWOOSH while the rollout is halted."""
-    held = _cluster(c).rollout
+    held = _get_cluster_regions(c).rollout
     if held.sign and c.inputs.value == "swoosh":
         return refused(
             f"the rollout is halted: {held.sign} was {held.value}, measured by {held.source}; an admin signs a new plan"
@@ -190,28 +196,34 @@ def clocks_meet_later(c: Context) -> Verdict:
 def setting_sound(c: Context) -> Verdict:
     """Reads the table of settings; refuses an unknown setting, a value that is out of range, and what the active
     statechart does not have yet."""
-    fault = settings.fault(c.inputs.name, c.inputs.value, c.chart_version)
+    fault = settings.explain_invalid_setting(c.inputs.name, c.inputs.value, c.chart_version)
     return refused(fault) if fault else passed(f"{c.inputs.name} takes this value")
 
 
 @effect
 def set_flag(c: Context) -> Mapping[str, Any]:
     """Record the flag's value, and its end if it has one."""
-    held = _cluster(c).flags
-    return {"flags": replace(held, values={**held.values, c.inputs.name: Flag(c.inputs.value, c.inputs.expires_ms)})}
+    held = _get_cluster_regions(c).flags
+    return {
+        "flags": replace(held, values={**held.values, c.inputs.name: FeatureFlag(c.inputs.value, c.inputs.expires_ms)})
+    }
 
 
 @effect
 def accept_clocks(c: Context) -> Mapping[str, Any]:
     """Record the acceptance beside the flags, with its end."""
-    held = _cluster(c).flags
-    return {"flags": replace(held, values={**held.values, CLOCKS: Flag("accepted", c.inputs.until_ms)})}
+    held = _get_cluster_regions(c).flags
+    return {
+        "flags": replace(
+            held, values={**held.values, CLOCK_ACCEPTANCE_FLAG: FeatureFlag("accepted", c.inputs.until_ms)}
+        )
+    }
 
 
 @effect
 def set_setting(c: Context) -> Mapping[str, Any]:
     """Record the setting if it differs from the default."""
-    held, name, value = _cluster(c).settings, c.inputs.name, c.inputs.value
+    held, name, value = _get_cluster_regions(c).settings, c.inputs.name, c.inputs.value
     values = {other: kept for other, kept in held.values.items() if other != name}
     if value != settings.SETTINGS[name].default:
         values[name] = value
@@ -249,7 +261,7 @@ class Pruning(Inputs, frozen=True):
     before_index: Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]  # each restore skips a billion indexes
 
     def __post_init__(self) -> None:
-        _check_project(self.project)
+        _check_project_id(self.project)
 
 
 @inputs
@@ -286,7 +298,7 @@ class RolloutPlan(Inputs, frozen=True):
 def member_may_rejoin(c: Context) -> Verdict:
     """Reads the members; refuses an unknown node, and a store that is already accepted. Unless the setting auto_rejoin
     is on, it also refuses every signer but an admin."""
-    cluster, node, incarnation = _cluster(c), c.inputs.node, c.inputs.incarnation
+    cluster, node, incarnation = _get_cluster_regions(c), c.inputs.node, c.inputs.incarnation
     member = cluster.members.nodes.get(node)
     if member is None:
         return refused(f"{node} is not a member; the members are {', '.join(sorted(cluster.members.nodes))}")
@@ -301,7 +313,7 @@ def member_may_rejoin(c: Context) -> Verdict:
 def chart_supported(c: Context) -> Verdict:
     """Reads the active statechart and the members; refuses a statechart that is already active, or that a member does
     not have."""
-    cluster, sent = _cluster(c), c.inputs
+    cluster, sent = _get_cluster_regions(c), c.inputs
     if sent.chart_hash == cluster.chart.chart_hash:
         return refused(f"chart {sent.chart_hash} is already in force")
     lacking = sorted(node for node in cluster.members.nodes if node not in sent.supported_by)
@@ -314,7 +326,7 @@ def chart_supported(c: Context) -> Verdict:
 def horizon_sound(c: Context) -> Verdict:
     """Reads up to which log index the project's keys are forgotten; refuses an index that is not later than that, or
     that is past the end of the log."""
-    horizons, project = _cluster(c).ledgers.horizons, c.inputs.project
+    horizons, project = _get_cluster_regions(c).ledgers.horizons, c.inputs.project
     held = horizons.get(project, 0)
     if c.inputs.before_index <= held:
         return refused(f"keys of {project} before index {held} are already forgotten; name a later index")
@@ -328,7 +340,7 @@ def horizon_sound(c: Context) -> Verdict:
 @effect
 def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
     """Record the incarnation that peers accept from now on. The member keeps its address."""
-    held, node = _cluster(c).members, c.inputs.node
+    held, node = _get_cluster_regions(c).members, c.inputs.node
     member = replace(held.nodes[node], incarnation=c.inputs.incarnation, rejoined=held.nodes[node].rejoined + 1)
     return {"members": replace(held, nodes={**held.nodes, node: member})}
 
@@ -336,28 +348,28 @@ def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
 @effect
 def activate_chart(c: Context) -> Mapping[str, Any]:
     """Record the chart that applies from the next entry on."""
-    held = _cluster(c).chart
+    held = _get_cluster_regions(c).chart
     return {"chart": replace(held, chart_hash=c.inputs.chart_hash, version=c.inputs.version)}
 
 
 @effect
 def prune_ledger(c: Context) -> Mapping[str, Any]:
     """Record the horizon. A proposal whose key is older can be applied a second time."""
-    held = _cluster(c).ledgers
+    held = _get_cluster_regions(c).ledgers
     return {"ledgers": replace(held, horizons={**held.horizons, c.inputs.project: c.inputs.before_index})}
 
 
 @effect
 def halt_rollout(c: Context) -> Mapping[str, Any]:
     """Record the last stop sign."""
-    held = _cluster(c).rollout
+    held = _get_cluster_regions(c).rollout
     return {"rollout": replace(held, sign=c.inputs.sign, value=c.inputs.value, source=c.inputs.source)}
 
 
 @guard
 def plan_is_new(c: Context) -> Verdict:
     """Reads the current rollout plan; refuses a plan whose number is not higher."""
-    held = _cluster(c).rollout.plan
+    held = _get_cluster_regions(c).rollout.plan
     if held and c.inputs.number <= held["number"]:
         return refused(f"plan {held['number']} was signed already; a new plan needs a higher number")
     return passed(f"plan {c.inputs.number} is new")
@@ -366,15 +378,15 @@ def plan_is_new(c: Context) -> Verdict:
 @effect
 def follow_plan(c: Context) -> Mapping[str, Any]:
     """Record the plan and its time, and forget the last stop sign."""
-    held, plan = _cluster(c).rollout, to_builtins(c.inputs)
+    held, plan = _get_cluster_regions(c).rollout, to_builtins(c.inputs)
     return {"rollout": replace(held, sign="", value="", source="", plan=plan, planned_ms=c.now_ms)}
 
 
-def _cluster(c: Context) -> ClusterRegions:
+def _get_cluster_regions(c: Context) -> ClusterRegions:
     return c.registry.cluster
 
 
-def _check_project(text: str) -> None:
+def _check_project_id(text: str) -> None:
     try:
         proposal.project_id(text)
     except Malformed as error:

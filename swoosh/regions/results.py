@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import Inputs, check_distinct
 
 
@@ -33,7 +33,7 @@ class OldResults(Inputs, frozen=True):
 def results_expired(c: Context) -> Verdict:
     """Reads the policy in force, the finished tasks and the time; refuses a task whose plan has not been over for the
     whole period, and tasks that are not archived although the policy wants that."""
-    policy = retention.policy_of(c.registry.cluster, c.regions)
+    policy = retention.get_retention_policy(c.registry.cluster, c.regions)
     if not policy.period_ms:
         return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
     if policy.archive and not c.inputs.archived:
@@ -43,7 +43,7 @@ def results_expired(c: Context) -> Verdict:
         if finished is None:
             return refused(f"the council has no finished task {name[: limits.NAME_CHARS_MAX]}")
         if finished.since_ms + policy.period_ms > c.now_ms:
-            return refused(f"task {name} stays until {time_text(finished.since_ms + policy.period_ms)}")
+            return refused(f"task {name} stays until {format_timestamp(finished.since_ms + policy.period_ms)}")
     return passed(f"{len(c.inputs.tasks)} tasks have been finished for {policy.period_ms} ms")
 
 

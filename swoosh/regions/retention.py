@@ -15,11 +15,11 @@ from msgspec.structs import asdict, replace
 from swoosh import limits, retention, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.errors import Malformed
-from swoosh.hlc import HLC, duration_text, time_text
+from swoosh.hlc import HLC, duration_text, format_timestamp
 from swoosh.inputs import Inputs, Word, check_hashes
-from swoosh.state import Erasure, ProjectRegions, RemovedRecords, Retention, RetentionPolicy
+from swoosh.state import Erasure, ProjectRegions, RemovedRecords, RetentionPolicy, RetentionRegion
 
-Number = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
+PositiveInteger = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
 
 # --- the period -------------------------------------------------------------------------------------------------------
 
@@ -84,8 +84,8 @@ class LastRemoved(Inputs, frozen=True):
     """Names the last record to remove, and the ends of the project's chains after it. ``archived`` says that the
     archive has all records up to it."""
 
-    seq: Number
-    index: Number
+    seq: PositiveInteger
+    index: PositiveInteger
     stamp_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
     hlc: Word
     record_hash: str
@@ -107,7 +107,7 @@ class LastRemoved(Inputs, frozen=True):
 def records_expired(c: Context) -> Verdict:
     """Reads the policy in force and the time; refuses records that are too new, already removed, too many for one
     step, or not archived although the policy wants that."""
-    sent, policy = c.inputs, retention.policy_of(c.registry.cluster, c.regions)
+    sent, policy = c.inputs, retention.get_retention_policy(c.registry.cluster, c.regions)
     first = c.regions.retention.removed.seq + 1 if c.regions.retention.removed else 1
     last = min(first + limits.REMOVED_RECORDS_MAX - 1, c.before.seq)
     if not policy.period_ms:
@@ -115,7 +115,7 @@ def records_expired(c: Context) -> Verdict:
     if not first <= sent.seq <= last or HLC.parse(sent.hlc) > HLC.parse(c.regions.hlc_last.hlc):
         return refused(f"the step must name one of the records {first} to {last}, with its own HLC")
     if sent.stamp_ms + policy.period_ms > c.now_ms:
-        return refused(f"record {sent.seq} stays until {time_text(sent.stamp_ms + policy.period_ms)}")
+        return refused(f"record {sent.seq} stays until {format_timestamp(sent.stamp_ms + policy.period_ms)}")
     if policy.archive and not sent.archived:
         return refused(f"the records of {c.project} must be archived before they are removed")
     return passed(f"records {first} to {sent.seq} are older than {policy.period_ms} ms")
@@ -146,7 +146,7 @@ def erase_project(c: Context) -> Mapping[str, Any]:
     """Empty every region, and remove all earlier records. The project keeps its id, and stays closed."""
     before, blank, held = c.before, ProjectRegions(), c.regions.meta
     # Only those that are not empty. Else the rows to write would depend on whether a node has read its state from disk.
-    used = [name for name, region in state.in_use(c.regions).items() if region != getattr(blank, name)]
+    used = [name for name, region in state.get_regions_in_use(c.regions).items() if region != getattr(blank, name)]
     names = [name for name in used if name not in ("epoch", "hlc_last")]
     removed = RemovedRecords(
         seq=before.seq,
@@ -160,7 +160,9 @@ def erase_project(c: Context) -> Mapping[str, Any]:
     )
     return {
         **{name: getattr(blank, name) for name in names},
-        "meta": state.Meta(held.phase, held.version, held.schema_hash, held.chart_hash, c.project, held.created_hlc),
-        "lifecycle": state.Lifecycle(phase=c.regions.lifecycle.phase),
-        "retention": Retention(removed=removed, erasure=Erasure(c.principal, c.now_ms, c.log_index)),
+        "meta": state.MetaRegion(
+            held.phase, held.version, held.schema_hash, held.chart_hash, c.project, held.created_hlc
+        ),
+        "lifecycle": state.LifecycleRegion(phase=c.regions.lifecycle.phase),
+        "retention": RetentionRegion(removed=removed, erasure=Erasure(c.principal, c.now_ms, c.log_index)),
     }

@@ -1,22 +1,21 @@
-"""The replicated state: the regions of a project, and those of ``@cluster``.
+"""Defines the replicated state: the regions of a project, and those of ``@cluster``.
 
-Import every name from here. Most files of this package define one region and have its name. board/ defines the region
-``tasks``, and registry.py the regions of ``@cluster``. project.py puts the regions together, hashes.py hashes them, and
-rows.py prepares them for the store.
+Import every name from here. Most files of this package define one region and are named after it. board/ defines the
+region ``tasks``, and registry.py the regions of ``@cluster``. project.py combines the regions, hashes.py hashes them,
+and rows.py prepares them for the store.
 
 This package contains no rules: those are in regions/, and the order of the checks is in reducer.py.
 
-Regions are frozen msgspec structs. They are as quick to copy, encode and hash as plain dicts, and a misspelt member or
-a change in place is an error. Nothing enforces this for a dict inside a region, so effects must build a new dict.
-
+Regions are frozen msgspec structs. They are as quick to copy, encode and hash as plain dicts, and a misspelt field or a
+change in place is an error. Nothing enforces this for a dict inside a region, so effects must build a new dict.
 Collections that may grow large (tasks, assets, identities) are MerkleMaps: their region's hash covers their root, and
 the store keeps one row per entry.
 
-A member that comes with a later chart is declared ``name: T | UnsetType = UNSET``. While it is unset it is in no hash,
-so the states of older charts keep theirs.
+A field that comes with a later chart is declared as ``name: T | UnsetType = UNSET``. While it is unset, it is in no
+hash, so the states of older charts keep their hashes.
 """
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.board.agents import AgentPause, AgentPool
 from swoosh.state.board.attempts import (
     Attempt,
@@ -31,11 +30,11 @@ from swoosh.state.board.attempts import (
 from swoosh.state.board.evidence import EvidenceRun, Finding, FindingKind, RunKind, RunOutcome
 from swoosh.state.board.following import Following, RebuildAnswer, RebuildChoice, TakenWork
 from swoosh.state.board.merge_queue import Check, CheckOutcome, CheckPurpose, MergeQueue, MergeWarning, RunningCheck
-from swoosh.state.board.messages import AgentRequest, AnsweredQuestion, Choice, RequestKind, TaskMessage
+from swoosh.state.board.messages import AgentInputRequest, AnsweredQuestion, Choice, RequestKind, TaskMessage
 from swoosh.state.board.plans import (
-    ORDER_STEP,
     PRIORITY_LOWEST,
     PRIORITY_NORMAL,
+    TASK_ORDER_SPACING,
     Goal,
     IssueDetails,
     PlanOrigin,
@@ -56,26 +55,34 @@ from swoosh.state.board.region import TaskRules, Tasks
 from swoosh.state.board.reviews import LineComment, PastVerdict
 from swoosh.state.board.task import BoardTask, TaskState
 from swoosh.state.board.usage import Budget, ProjectUsage, Usage, UsageTotal
-from swoosh.state.boot import Boot
+from swoosh.state.boot import BootRegion
 from swoosh.state.council import (
     PHASE_MS,
     BoardRule,
     Certificate,
+    CertifiedVote,
     Claim,
     Council,
+    CouncilRoleDescription,
     Formation,
     Member,
-    RoleDescription,
-    Vote,
 )
-from swoosh.state.environment import Asset, Environment, Trial
-from swoosh.state.execution import BoardPlan, DeliveredWork, Execution, Plan, Submission, Task
-from swoosh.state.hashes import GENESIS_HASH, absent, compute_state_hash, new_project, region_hash, rehash, root_hash
-from swoosh.state.ingestion import Ingestion, Version
-from swoosh.state.license import License
-from swoosh.state.lifecycle import Lifecycle, Meta
-from swoosh.state.members import ClusterMember, MemberChange, Members, NewMember
-from swoosh.state.pause import Pause, Recovery
+from swoosh.state.environment import Asset, EnvironmentRegion, Trial
+from swoosh.state.execution import BoardPlan, DeliveredWork, Execution, Plan, SlurpSubmission, Task
+from swoosh.state.hashes import (
+    EMPTY_PROJECT_STATE_HASH,
+    apply_region_changes,
+    build_absent_project,
+    build_new_project,
+    combine_region_hashes,
+    compute_region_hash,
+    compute_state_hash,
+)
+from swoosh.state.ingestion import ContentVersion, IngestionRegion
+from swoosh.state.license import LicenseRegion
+from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
+from swoosh.state.members import ClusterMember, MemberChange, MembersRegion, NewMember
+from swoosh.state.pause import PauseRegion, RecoveryRegion
 from swoosh.state.policy import Policy, PolicyFinding
 from swoosh.state.project import (
     ADDED_REGIONS,
@@ -84,34 +91,59 @@ from swoosh.state.project import (
     Project,
     ProjectRegions,
     Regions,
-    as_cluster,
+    as_cluster_regions,
     as_project,
-    control,
-    regions_type,
+    derive_control_flags,
+    get_regions_type,
 )
-from swoosh.state.registry import ChartInForce, Flag, Flags, Identities, Identity, Ledgers, Rollout, Settings
-from swoosh.state.results import CycleOutcome, CycleResult, FinishedTask, Results
-from swoosh.state.retention import Erasure, RemovedRecords, Retention, RetentionPolicy
-from swoosh.state.rows import STEP_ENTRIES, Head, Row, project_from_rows, project_in_steps, rows_changed, stored_head
-from swoosh.state.serving import PIECE_ENTRIES, served
-from swoosh.state.structure import COLLECTIONS, REGIONS, SERVED, collection_paths, in_use, served_names
+from swoosh.state.registry import (
+    ActiveChartRegion,
+    FeatureFlag,
+    FlagsRegion,
+    IdentitiesRegion,
+    Identity,
+    LedgerHorizonsRegion,
+    RolloutRegion,
+    SettingsRegion,
+)
+from swoosh.state.results import CouncilResultsRegion, CycleOutcome, CycleResult, FinishedTask
+from swoosh.state.retention import Erasure, RemovedRecords, RetentionPolicy, RetentionRegion
+from swoosh.state.rows import (
+    ENTRIES_PER_HASH_STEP,
+    ProjectHeadRow,
+    Row,
+    decode_head_row,
+    iter_changed_rows,
+    load_project_from_rows,
+    load_project_in_steps,
+)
+from swoosh.state.serving import ENTRIES_PER_CHUNK, iter_region_json_chunks
+from swoosh.state.structure import (
+    COLLECTION_VALUE_TYPES,
+    REGION_TYPES,
+    SERVED_REGION_NAMES,
+    get_regions_in_use,
+    get_served_names,
+    list_collection_paths,
+)
 from swoosh.state.verdict import Verdict
 
 __all__ = [
     "ADDED_REGIONS",
-    "COLLECTIONS",
-    "GENESIS_HASH",
-    "ORDER_STEP",
+    "COLLECTION_VALUE_TYPES",
+    "EMPTY_PROJECT_STATE_HASH",
+    "ENTRIES_PER_CHUNK",
+    "ENTRIES_PER_HASH_STEP",
     "PHASE_MS",
-    "PIECE_ENTRIES",
     "PRIORITY_LOWEST",
     "PRIORITY_NORMAL",
-    "REGIONS",
-    "SERVED",
-    "STEP_ENTRIES",
+    "REGION_TYPES",
+    "SERVED_REGION_NAMES",
+    "TASK_ORDER_SPACING",
+    "ActiveChartRegion",
+    "AgentInputRequest",
     "AgentPause",
     "AgentPool",
-    "AgentRequest",
     "AnsweredQuestion",
     "Asset",
     "Attempt",
@@ -121,10 +153,10 @@ __all__ = [
     "BoardPlan",
     "BoardRule",
     "BoardTask",
-    "Boot",
+    "BootRegion",
     "Budget",
     "Certificate",
-    "ChartInForce",
+    "CertifiedVote",
     "Check",
     "CheckOutcome",
     "CheckPurpose",
@@ -134,51 +166,53 @@ __all__ = [
     "ClusterRegions",
     "ConflictCause",
     "ConflictSource",
+    "ContentVersion",
     "Council",
+    "CouncilResultsRegion",
+    "CouncilRoleDescription",
     "CycleOutcome",
     "CycleResult",
     "DeliveredWork",
     "Delivery",
     "Dependency",
-    "Environment",
+    "EnvironmentRegion",
     "Erasure",
     "EvidenceRun",
     "Execution",
+    "FeatureFlag",
     "Finding",
     "FindingKind",
     "FinishedTask",
-    "Flag",
-    "Flags",
+    "FlagsRegion",
     "Following",
     "ForgeKind",
     "Formation",
     "Goal",
     "HandledEvents",
-    "Head",
     "HlcLast",
-    "Identities",
+    "IdentitiesRegion",
     "Identity",
-    "Ingestion",
+    "IngestionRegion",
     "IssueDetails",
-    "Item",
-    "Ledgers",
-    "License",
-    "Lifecycle",
+    "LedgerHorizonsRegion",
+    "LicenseRegion",
+    "LifecycleRegion",
     "LineComment",
     "Member",
     "MemberChange",
-    "Members",
+    "MembersRegion",
     "MergeQueue",
     "MergeWarning",
-    "Meta",
+    "MetaRegion",
     "NewMember",
     "PastVerdict",
-    "Pause",
+    "PauseRegion",
     "Plan",
     "PlanOrigin",
     "Policy",
     "PolicyFinding",
     "Project",
+    "ProjectHeadRow",
     "ProjectRegions",
     "ProjectUsage",
     "ProposedTask",
@@ -188,23 +222,22 @@ __all__ = [
     "PushCause",
     "RebuildAnswer",
     "RebuildChoice",
-    "Recovery",
-    "Region",
+    "RecoveryRegion",
     "Regions",
     "RemovedRecords",
     "RequestKind",
-    "Results",
-    "Retention",
     "RetentionPolicy",
-    "RoleDescription",
-    "Rollout",
+    "RetentionRegion",
+    "RolloutRegion",
     "Row",
     "RunKind",
     "RunOutcome",
     "RunningCheck",
-    "Settings",
+    "SettingsRegion",
+    "SlurpSubmission",
+    "StateRegion",
+    "StateValue",
     "SteeringAction",
-    "Submission",
     "TakenWork",
     "Task",
     "TaskMessage",
@@ -216,26 +249,24 @@ __all__ = [
     "Usage",
     "UsageTotal",
     "Verdict",
-    "Version",
-    "Vote",
     "Wait",
     "WaitCause",
-    "absent",
-    "as_cluster",
+    "apply_region_changes",
+    "as_cluster_regions",
     "as_project",
-    "collection_paths",
+    "build_absent_project",
+    "build_new_project",
+    "combine_region_hashes",
+    "compute_region_hash",
     "compute_state_hash",
-    "control",
-    "in_use",
-    "new_project",
-    "project_from_rows",
-    "project_in_steps",
-    "region_hash",
-    "regions_type",
-    "rehash",
-    "root_hash",
-    "rows_changed",
-    "served",
-    "served_names",
-    "stored_head",
+    "decode_head_row",
+    "derive_control_flags",
+    "get_regions_in_use",
+    "get_regions_type",
+    "get_served_names",
+    "iter_changed_rows",
+    "iter_region_json_chunks",
+    "list_collection_paths",
+    "load_project_from_rows",
+    "load_project_in_steps",
 ]

@@ -1,15 +1,15 @@
-"""The base classes of all regions, and of the values inside them."""
+"""Defines the base classes of all regions, and of the values inside them."""
 
 from __future__ import annotations
 
 import msgspec
 
 
-class Region(msgspec.Struct, frozen=True, rename="pascal"):
-    """Base of all regions with phases."""
+class StateRegion(msgspec.Struct, frozen=True, rename="pascal"):
+    """Serves as the base class of all regions that have phases."""
 
     phase: str
 
 
-class Item(msgspec.Struct, frozen=True, rename="pascal"):
-    """Base of the values inside regions."""
+class StateValue(msgspec.Struct, frozen=True, rename="pascal"):
+    """Serves as the base class of the values inside regions."""

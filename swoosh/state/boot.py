@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from msgspec import field
 
-from swoosh.state.base import Region
+from swoosh.state.base import StateRegion
 
 
-class Boot(Region, frozen=True):
-    """Brief §4 BOOT. The license check at the project's start. ``node_id`` is the cluster's id, the same on every node.
-    ``license_expiry`` is an RFC 3339 time, or empty."""
+class BootRegion(StateRegion, frozen=True):
+    """Records the license check at a project's start (Brief §4, BOOT).
+
+    ``node_id`` is the cluster's id, which is the same on every node. ``license_expiry`` is an RFC 3339 time, or empty.
+    """
 
     phase: str = "UNINITIALIZED"
     licensed: bool = False

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 PHASE_MS = 30 * 60_000
 
 
-class RoleDescription(Item, frozen=True):
-    """What agents are told about a role when it is offered to them. No rule reads it."""
+class CouncilRoleDescription(StateValue, frozen=True):
+    """Describes a role to the agents to whom it is offered. No rule reads it."""
 
     role: str
     display_name: str = ""
@@ -18,7 +18,7 @@ class RoleDescription(Item, frozen=True):
     skills: tuple[str, ...] = ()
 
 
-class Formation(Item, frozen=True):
+class Formation(StateValue, frozen=True):
     """The cluster forms the council: it asks the agents it knows to claim open roles, and its nodes vote.
 
     ``optional_roles`` may be claimed and may stay open; ``until_ms`` (since 1970, 0 for no end) ends the asking.
@@ -28,42 +28,44 @@ class Formation(Item, frozen=True):
     optional_roles: tuple[str, ...]
     until_ms: int
     project_name: str | msgspec.UnsetType = msgspec.UNSET
-    descriptions: tuple[RoleDescription, ...] | msgspec.UnsetType = msgspec.UNSET
+    descriptions: tuple[CouncilRoleDescription, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
-class Claim(Item, frozen=True):
-    """A claim to a role. ``principal`` signed it (or an adapter names it); ``agent`` is the agent's own name for
-    itself."""
+class Claim(StateValue, frozen=True):
+    """Records an agent's claim to a role.
+
+    ``principal`` signed it or was named by an adapter, and ``agent`` is the agent's own name for itself.
+    """
 
     agent: str
     principal: str
 
 
-class Member(Item, frozen=True):
-    """A member of the certified council."""
+class Member(StateValue, frozen=True):
+    """Identifies one member of the certified council, and its role."""
 
     role: str
     agent: str
     principal: str
 
 
-class Vote(Item, frozen=True):
-    """One elector's vote in a certificate."""
+class CertifiedVote(StateValue, frozen=True):
+    """Holds one elector's signature in a quorum certificate."""
 
     elector: str
     signature: str
 
 
-class Certificate(Item, frozen=True):
-    """The quorum certificate of the council (Brief §6)."""
+class Certificate(StateValue, frozen=True):
+    """Holds the quorum certificate with which the council was elected (Brief §6)."""
 
     election: int
     member_set_hash: str
     threshold: int
-    votes: tuple[Vote, ...]
+    votes: tuple[CertifiedVote, ...]
 
 
-class BoardRule(Item, frozen=True):
+class BoardRule(StateValue, frozen=True):
     """Says that a council works on the board: its plans name tasks of the board, and have none of their own.
 
     The member with the role ``brief_owner`` plans the goals. If the council requires no such role, its first one does.
@@ -75,7 +77,7 @@ class BoardRule(Item, frozen=True):
     review_ms: int = PHASE_MS
 
 
-class Council(Region, frozen=True):
+class Council(StateRegion, frozen=True):
     """Brief §7 council. The roles, claims and members of the council. ``basis`` is the hash of the content that it is
     ready for. ``election`` counts elections. ``removed`` lists the agents that people took a role from, newest last.
 

@@ -6,14 +6,15 @@ import msgspec
 from msgspec import field
 
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 
-class Asset(Item, frozen=True):
-    """One provisioned asset and the progress of its effect.
+class Asset(StateValue, frozen=True):
+    """Describes one provisioned asset and the progress of its effect.
 
-    ``state``: ALLOCATED, REQUESTED, CONFIRMED, REVERTING or REVERTED. ``effect`` names the request to a receiver,
-    ``index`` is its log index: a receiver refuses requests with a lower index (docs/reference/effect-hooks.md).
+    ``state`` is ALLOCATED, REQUESTED, CONFIRMED, REVERTING or REVERTED. ``effect`` names the request to a receiver, and
+    ``index`` is that request's log index. A receiver refuses requests with a lower index
+    (docs/reference/effect-hooks.md).
     """
 
     state: str
@@ -24,7 +25,7 @@ class Asset(Item, frozen=True):
     index: int = 0
 
 
-class Trial(Item, frozen=True):
+class Trial(StateValue, frozen=True):
     """Says whether the board's ``setup`` command has ``passed`` a trial run on some content, with its ``output``."""
 
     setup: str
@@ -34,7 +35,7 @@ class Trial(Item, frozen=True):
     output: str = ""
 
 
-class Environment(Region, frozen=True):
+class EnvironmentRegion(StateRegion, frozen=True):
     """Brief §7 environment. The project's resources in outside systems, called assets. ``basis`` is the hash of the
     content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any.
     A council on the board needs a ``trial`` that has passed."""

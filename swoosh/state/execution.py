@@ -6,14 +6,17 @@ import msgspec
 from msgspec import field
 
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.verdict import Verdict
 
 
-class Task(Item, frozen=True):
-    """One task of the plan. ``state``: OPEN, CLAIMED or DONE. A claim expires by beat, by stamp (ms), or never (0).
+class Task(StateValue, frozen=True):
+    """Holds one task of a council's plan.
 
-    Statechart 6 adds the text of its ``result``, and ``last_owner``, whose claim was released, until the next claim.
+    ``state`` is OPEN, CLAIMED or DONE. A claim expires at a beat, at a time in milliseconds, or never (0).
+
+    Statechart 6 adds the text of its ``result``, and ``last_owner``, who is the owner of the released claim until the
+    next claim.
     """
 
     title: str
@@ -29,7 +32,7 @@ class Task(Item, frozen=True):
     last_owner: str | msgspec.UnsetType = msgspec.UNSET
 
 
-class DeliveredWork(Item, frozen=True):
+class DeliveredWork(StateValue, frozen=True):
     """Names a task's accepted ``commit``, the commit that has ``merged`` it, and the address of its ``pull_request``.
 
     Work in an open pull request has no merge, and a result outside the repository has none of the three.
@@ -41,7 +44,7 @@ class DeliveredWork(Item, frozen=True):
     pull_request: str = ""
 
 
-class BoardPlan(Item, frozen=True):
+class BoardPlan(StateValue, frozen=True):
     """Lists the tasks of the board that a plan has locked.
 
     The ``accepted`` ones include those that earlier cycles have accepted and not submitted. ``delivered`` is what the
@@ -54,7 +57,7 @@ class BoardPlan(Item, frozen=True):
     delivered: tuple[DeliveredWork, ...] = ()
 
 
-class Plan(Item, frozen=True):
+class Plan(StateValue, frozen=True):
     """The plan lock: the plan, and the hashes it is based on. Deadlines are a beat index or a time stamp; 0 means
     none. If the plan names tasks of the ``board``, the deadline is that of the current phase."""
 
@@ -70,8 +73,8 @@ class Plan(Item, frozen=True):
     board: BoardPlan | msgspec.UnsetType = msgspec.UNSET
 
 
-class Submission(Item, frozen=True):
-    """A submission to SLURP in a window."""
+class SlurpSubmission(StateValue, frozen=True):
+    """Records the artifacts that were submitted to SLURP in one window."""
 
     plan_hash: str
     window_id: str = field(name="WindowID")
@@ -79,14 +82,16 @@ class Submission(Item, frozen=True):
     submitter: str
 
 
-class Execution(Region, frozen=True):
-    """Brief §7 execution. The council's plan, tasks and verdicts. ``active_window_id`` is the time window of the last
-    accepted transition of this region."""
+class Execution(StateRegion, frozen=True):
+    """Holds the council's plan, tasks and verdicts (Brief §7).
+
+    ``active_window_id`` is the time window of the last accepted transition of this region.
+    """
 
     phase: str = "IDLE"
     plan: Plan | None = None
     tasks: MerkleMap[Task] = field(default_factory=MerkleMap)
     active_window_id: str = field(default="", name="ActiveWindowID")
     beat_index: int = 0
-    submissions: tuple[Submission, ...] = ()
+    submissions: tuple[SlurpSubmission, ...] = ()
     history: tuple[str, ...] = ()

@@ -14,58 +14,61 @@ from typing import Any
 import msgspec
 
 from swoosh import canonical
-from swoosh.hashing import PREFIX, digest_hex
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest
 from swoosh.merkle import MerkleMap
 from swoosh.state.project import Project, ProjectRegions, Regions
-from swoosh.state.structure import SERVED, in_use
+from swoosh.state.structure import SERVED_REGION_NAMES, get_regions_in_use
 
 
-def _by_root(value: Any) -> Any:
+def _replace_map_with_root(value: Any) -> Any:
     if isinstance(value, MerkleMap):
         return value.root
     raise TypeError(f"{type(value).__name__} has no place in a hashed document")
 
 
-_encode_by_root = canonical.encoder(_by_root)
+_encode_by_root = canonical.build_encoder(_replace_map_with_root)
 
 
-def region_hash(region: Any) -> str:
-    """The hash of one region, 64 hex digits. It covers the roots of the region's collections."""
-    return digest_hex("region", _encode_by_root(region))
+def compute_region_hash(region: Any) -> str:
+    """Compute the hash of one region, as 64 hex digits. It covers the Merkle roots of the region's collections."""
+    return compute_hex_digest("region", _encode_by_root(region))
 
 
-def root_hash(region_hashes: Mapping[str, str]) -> str:
-    """The ``state_hash`` made of {region name: hash}: ``sha256-<hex>``."""
-    return PREFIX + digest_hex("state", canonical.encode(region_hashes))
+def combine_region_hashes(region_hashes: Mapping[str, str]) -> str:
+    """Compute the ``state_hash``, as ``sha256-<hex>``, from the hashes of the regions by name."""
+    return HASH_PREFIX + compute_hex_digest("state", canonical.encode(region_hashes))
 
 
-def _hashes(regions: Regions) -> dict[str, str]:
-    names = SERVED[type(regions)]
-    return {names[name]: region_hash(region) for name, region in in_use(regions).items()}
+def _hash_regions(regions: Regions) -> dict[str, str]:
+    names = SERVED_REGION_NAMES[type(regions)]
+    return {names[name]: compute_region_hash(region) for name, region in get_regions_in_use(regions).items()}
 
 
 def compute_state_hash(regions: Regions) -> str:
-    """The state hash, computed from the regions alone."""
-    return root_hash(_hashes(regions))
+    """Compute the state hash from the regions alone."""
+    return combine_region_hashes(_hash_regions(regions))
 
 
-def new_project(project_id: str, regions: Regions) -> Project:
-    """A project at the start of its chains."""
-    hashes = _hashes(regions)
-    return Project(project_id, regions, hashes, root_hash(hashes))
+def build_new_project(project_id: str, regions: Regions) -> Project:
+    """Build a project that has these regions and no records yet."""
+    hashes = _hash_regions(regions)
+    return Project(project_id, regions, hashes, combine_region_hashes(hashes))
 
 
-def absent(project_id: str) -> Project:
-    """The state of a project that does not exist yet. ``genesis`` stands for its hash."""
-    return msgspec.structs.replace(_NOBODYS, id=project_id)
+def build_absent_project(project_id: str) -> Project:
+    """Build the state of a project that does not exist yet. Proposals refer to its hash as ``genesis``."""
+    return msgspec.structs.replace(_EMPTY_PROJECT, id=project_id)
 
 
-_NOBODYS = new_project("", ProjectRegions())
-GENESIS_HASH = _NOBODYS.state_hash
+_EMPTY_PROJECT = build_new_project("", ProjectRegions())
+EMPTY_PROJECT_STATE_HASH = _EMPTY_PROJECT.state_hash
 
 
-def rehash(project: Project, changed: Mapping[str, Any]) -> tuple[Regions, dict[str, str], str]:
-    """Regions, region hashes and state hash after ``changed`` ({region attribute: new value}) replaced its regions."""
-    names = SERVED[type(project.regions)]
-    hashes = {**project.region_hashes, **{names[name]: region_hash(value) for name, value in changed.items()}}
-    return msgspec.structs.replace(project.regions, **changed), hashes, root_hash(hashes)
+def apply_region_changes(project: Project, changed: Mapping[str, Any]) -> tuple[Regions, dict[str, str], str]:
+    """Replace the project's regions with those in ``changed``, by attribute.
+
+    Return the new regions, region hashes and state hash.
+    """
+    names = SERVED_REGION_NAMES[type(project.regions)]
+    hashes = {**project.region_hashes, **{names[name]: compute_region_hash(value) for name, value in changed.items()}}
+    return msgspec.structs.replace(project.regions, **changed), hashes, combine_region_hashes(hashes)

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 
-class Version(Item, frozen=True):
-    """One indexed version of the content."""
+class ContentVersion(StateValue, frozen=True):
+    """Identifies one indexed version of the content."""
 
     version: int
     content_hash: str
 
 
-class Ingestion(Region, frozen=True):
-    """Brief §7 ingestion. The versions of the project's content. ``content_hash`` is the pinned version, which stays
-    readable while the next one, ``candidate``, is built."""
+class IngestionRegion(StateRegion, frozen=True):
+    """Holds the versions of the project's content (Brief §7).
+
+    ``content_hash`` is the pinned version, which stays readable while the next one, ``candidate``, is built.
+    """
 
     phase: str = "DISCOVER"
     source_set: tuple[str, ...] = ()
@@ -22,6 +24,6 @@ class Ingestion(Region, frozen=True):
     content_version: int = 0
     latest_version: int = 0
     candidate: str = ""
-    previous: tuple[Version, ...] = ()
+    previous: tuple[ContentVersion, ...] = ()
     validation: dict[str, str] = {}
     last_error: str = ""

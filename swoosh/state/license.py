@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from swoosh.state.base import Region
+from swoosh.state.base import StateRegion
 
 
-class License(Region, frozen=True):
-    """Whether the project is licensed to work and send outbound traffic. ``grace_until`` is the end of the grace
-    period, in milliseconds since 1970."""
+class LicenseRegion(StateRegion, frozen=True):
+    """Says whether the project is licensed to work and to send outbound traffic.
+
+    ``grace_until`` is the end of the grace period, in milliseconds since 1970.
+    """
 
     phase: str = "NONE"
     fact_digest: str = ""

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from msgspec import field
 
-from swoosh.state.base import Region
+from swoosh.state.base import StateRegion
 from swoosh.state.council import Formation
 
 
-class Meta(Region, frozen=True):
-    """What the project is for, and its statechart. ``formation`` is set if the cluster forms the council itself."""
+class MetaRegion(StateRegion, frozen=True):
+    """Records the project's purpose and its statechart. ``formation`` is set if the cluster forms the council
+    itself.
+    """
 
     phase: str = "ABSENT"
     version: str = ""
@@ -23,8 +25,8 @@ class Meta(Region, frozen=True):
     formation: Formation | None = None
 
 
-class Lifecycle(Region, frozen=True):
-    """The stage that the project as a whole is in."""
+class LifecycleRegion(StateRegion, frozen=True):
+    """Records which stage the project as a whole is in, and why and by whom it was closed."""
 
     phase: str = "BOOT"
     reason: str = ""

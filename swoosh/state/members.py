@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 
-class ClusterMember(Item, frozen=True):
-    """A voting node and the incarnation of its store that its peers accept (for a node of the genesis, empty until its
-    store is first replaced). A node that was added later has the address of its peer port."""
+class ClusterMember(StateValue, frozen=True):
+    """Describes a voting node by the incarnation of its store that its peers accept.
+
+    For a node of the genesis, that is empty until its store is first replaced. A node that was added later also has the
+    address of its peer port.
+    """
 
     incarnation: str = ""
     rejoined: int = 0
@@ -17,17 +20,20 @@ class ClusterMember(Item, frozen=True):
     port: int | msgspec.UnsetType = msgspec.UNSET
 
 
-class NewMember(Item, frozen=True):
-    """A node that a change of members adds: the address of its peer port, and its key."""
+class NewMember(StateValue, frozen=True):
+    """Describes a node that a membership change adds: the address of its peer port, and its key."""
 
     host: str
     port: int
     principal: str
 
 
-class MemberChange(Item, frozen=True):
-    """A change of members in progress. ``members`` is the whole next set. ``begun_at`` and ``sealed_at`` are log
-    indexes; the latter is 0 until the seal."""
+class MemberChange(StateValue, frozen=True):
+    """Describes a membership change that is in progress.
+
+    ``members`` is the whole next set. ``begun_at`` and ``sealed_at`` are log indexes, and the latter is 0 until the
+    seal.
+    """
 
     members: tuple[str, ...]
     adding: dict[str, NewMember]
@@ -36,8 +42,8 @@ class MemberChange(Item, frozen=True):
     sealed_at: int = 0
 
 
-class Members(Region, frozen=True):
-    """The voting nodes, and the number of their configuration.
+class MembersRegion(StateRegion, frozen=True):
+    """Holds the voting nodes, and the number of their configuration.
 
     ``seals`` has the log index at which each earlier configuration ended. ``retired`` has the names that may never be
     used again, each with the log index at which it was removed or its change was cancelled.

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from msgspec import field
 
-from swoosh.state.base import Region
+from swoosh.state.base import StateRegion
 
 
-class Pause(Region, frozen=True):
-    """Whether an operator has paused the project."""
+class PauseRegion(StateRegion, frozen=True):
+    """Records whether an operator has paused the project."""
 
     phase: str = "RUNNING"
     reason: str = ""
@@ -16,8 +16,8 @@ class Pause(Region, frozen=True):
     since_hlc: str = field(default="", name="SinceHLC")
 
 
-class Recovery(Region, frozen=True):
-    """Whether execution is on hold because too few members of the council are present."""
+class RecoveryRegion(StateRegion, frozen=True):
+    """Records whether execution is on hold because too few members of the council are present."""
 
     phase: str = "STEADY"
     reason: str = ""

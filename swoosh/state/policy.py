@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 
-class PolicyFinding(Item, frozen=True):
-    """Why a project is quarantined. The value that was found never enters the state."""
+class PolicyFinding(StateValue, frozen=True):
+    """Describes a finding for which a project is quarantined. The value that was found never enters the state."""
 
     rule: str
     severity: str
@@ -17,10 +17,13 @@ class PolicyFinding(Item, frozen=True):
     principal: str = ""
 
 
-class Policy(Region, frozen=True):
-    """Brief §4 policy: Whether the project is quarantined, and for which findings. A person with the role policy ends a
-    quarantine by releasing it, confirming the block, or updating the policy. ``released`` lists the findings whose
-    quarantine has ended, newest last. ``allowed`` lists those that pass only because a policy allows them."""
+class Policy(StateRegion, frozen=True):
+    """Records whether the project is quarantined, and for which findings (Brief §4).
+
+    A person with the role policy ends a quarantine by releasing it, confirming the block, or updating the policy.
+    ``released`` lists the findings whose quarantine has ended, newest last. ``allowed`` lists those that pass only
+    because a policy allows them.
+    """
 
     phase: str = "CLEAR"
     quarantined: bool = False

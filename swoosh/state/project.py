@@ -7,74 +7,88 @@ from typing import Any, cast
 import msgspec
 from msgspec import field
 
-from swoosh.hlc import ZERO
+from swoosh.hlc import ZERO_HLC
 from swoosh.proposal import CLUSTER
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 from swoosh.state.board.region import Tasks
-from swoosh.state.boot import Boot
+from swoosh.state.boot import BootRegion
 from swoosh.state.council import Council
-from swoosh.state.environment import Environment
+from swoosh.state.environment import EnvironmentRegion
 from swoosh.state.execution import Execution
-from swoosh.state.ingestion import Ingestion
-from swoosh.state.license import License
-from swoosh.state.lifecycle import Lifecycle, Meta
-from swoosh.state.members import Members
-from swoosh.state.pause import Pause, Recovery
+from swoosh.state.ingestion import IngestionRegion
+from swoosh.state.license import LicenseRegion
+from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
+from swoosh.state.members import MembersRegion
+from swoosh.state.pause import PauseRegion, RecoveryRegion
 from swoosh.state.policy import Policy
-from swoosh.state.registry import ChartInForce, Flags, Identities, Ledgers, Rollout, Settings
-from swoosh.state.results import Results
-from swoosh.state.retention import Retention
+from swoosh.state.registry import (
+    ActiveChartRegion,
+    FlagsRegion,
+    IdentitiesRegion,
+    LedgerHorizonsRegion,
+    RolloutRegion,
+    SettingsRegion,
+)
+from swoosh.state.results import CouncilResultsRegion
+from swoosh.state.retention import RetentionRegion
 
 
-class HlcLast(Item, frozen=True):
-    """The HLC, signer and key of the last applied proposal, which later ones must follow."""
+class HlcLast(StateValue, frozen=True):
+    """Holds the HLC, signer and idempotency key of the last applied proposal. Later proposals must be ordered after
+    it.
+    """
 
-    hlc: str = field(default=str(ZERO), name="HLC")
+    hlc: str = field(default=str(ZERO_HLC), name="HLC")
     signer: str = ""
     idem_key: str = ""
 
 
 class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
-    """All regions of a project that are hashed."""
+    """Holds all regions of a project that are covered by its state hash."""
 
-    meta: Meta = Meta()
-    lifecycle: Lifecycle = Lifecycle()
-    boot: Boot = Boot()
-    ingestion: Ingestion = Ingestion()
+    meta: MetaRegion = MetaRegion()
+    lifecycle: LifecycleRegion = LifecycleRegion()
+    boot: BootRegion = BootRegion()
+    ingestion: IngestionRegion = IngestionRegion()
     council: Council = Council()
-    environment: Environment = Environment()
+    environment: EnvironmentRegion = EnvironmentRegion()
     execution: Execution = Execution()
-    license: License = License()
-    pause: Pause = Pause()
-    recovery: Recovery = Recovery()
+    license: LicenseRegion = LicenseRegion()
+    pause: PauseRegion = PauseRegion()
+    recovery: RecoveryRegion = RecoveryRegion()
     policy: Policy = Policy()
     tasks: Tasks = Tasks()
-    retention: Retention = Retention()
-    results: Results = Results()
+    retention: RetentionRegion = RetentionRegion()
+    results: CouncilResultsRegion = CouncilResultsRegion()
     epoch: dict[str, int] = {}
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
 
     @property
     def cycle(self) -> int:
-        """The number of the cycle that is running or comes next. Before statechart 7, only the history counted them."""
+        """Return the number of the cycle that is running or comes next.
+
+        Before statechart 7, only the history counted cycles.
+        """
         return max(self.results.cycles, len(self.execution.history)) + 1
 
 
 ADDED_REGIONS = ("tasks", "retention", "results")
-"""Regions that came after the first release. Until a project first uses one, it is in no hash, row or answer, so older
-states keep theirs."""
+"""These regions were added after the first release.
+
+Until a project first uses one, it is in no hash, row or response, so older states keep their hashes.
+"""
 
 
 class ClusterRegions(msgspec.Struct, frozen=True, rename="pascal"):
-    """All regions of ``@cluster`` that are hashed."""
+    """Holds all regions of ``@cluster`` that are covered by its state hash."""
 
-    identities: Identities = Identities()
-    flags: Flags = Flags()
-    settings: Settings = Settings()
-    members: Members = Members()
-    chart: ChartInForce = ChartInForce()
-    ledgers: Ledgers = Ledgers()
-    rollout: Rollout = Rollout()
+    identities: IdentitiesRegion = IdentitiesRegion()
+    flags: FlagsRegion = FlagsRegion()
+    settings: SettingsRegion = SettingsRegion()
+    members: MembersRegion = MembersRegion()
+    chart: ActiveChartRegion = ActiveChartRegion()
+    ledgers: LedgerHorizonsRegion = LedgerHorizonsRegion()
+    rollout: RolloutRegion = RolloutRegion()
     epoch: dict[str, int] = {}
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
 
@@ -83,7 +97,7 @@ Regions = ProjectRegions | ClusterRegions
 
 
 class Project(msgspec.Struct, frozen=True):
-    """A project's regions, their hashes, and the ends of its chains."""
+    """Holds a project's regions, their hashes, and the latest hashes of its record chains."""
 
     id: str
     regions: Regions
@@ -96,27 +110,27 @@ class Project(msgspec.Struct, frozen=True):
 
     @property
     def quarantined(self) -> bool:
-        """Whether the project is in quarantine."""
+        """Return whether the project is in quarantine."""
         return isinstance(self.regions, ProjectRegions) and self.regions.policy.phase == "QUARANTINED"
 
 
-def regions_type(project_id: str) -> type[Any]:
-    """ClusterRegions for ``@cluster``, else ProjectRegions."""
+def get_regions_type(project_id: str) -> type[Any]:
+    """Return ``ClusterRegions`` for ``@cluster``, and ``ProjectRegions`` for any other project."""
     return ClusterRegions if project_id == CLUSTER else ProjectRegions
 
 
 def as_project(regions: Regions) -> ProjectRegions:
-    """Narrows the type for rules that only apply to projects; the chart never uses them for ``@cluster``."""
+    """Cast the regions to ``ProjectRegions``, for rules that the chart never applies to ``@cluster``."""
     return cast(ProjectRegions, regions)
 
 
-def as_cluster(regions: Regions) -> ClusterRegions:
-    """Narrows the type for rules of ``@cluster``."""
+def as_cluster_regions(regions: Regions) -> ClusterRegions:
+    """Cast the regions to ``ClusterRegions``, for the rules of ``@cluster``."""
     return cast(ClusterRegions, regions)
 
 
-def control(regions: ProjectRegions) -> dict[str, bool]:
-    """The brief's CONTROL, derived from other regions and not hashed."""
+def derive_control_flags(regions: ProjectRegions) -> dict[str, bool]:
+    """Derive the flags of the brief's CONTROL region from other regions. They are not hashed."""
     return {
         "Paused": regions.pause.phase == "PAUSED" or regions.license.phase == "EXPIRED",
         "Degraded": regions.license.phase == "GRACE" or regions.environment.phase == "DEGRADED",

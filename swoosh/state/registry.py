@@ -8,16 +8,16 @@ import msgspec
 from msgspec import field
 
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.retention import RetentionPolicy
 
 
-class Identity(Item, frozen=True):
-    """A registered key. ``projects`` empty means all of them.
+class Identity(StateValue, frozen=True):
+    """Describes a registered key. An empty ``projects`` means all projects.
 
-    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. ``registered_by`` is
-    the invitation of such a key, or for one of its agents that key. ``retired`` marks a key that was revoked because
-    its node left the cluster: the facts that it has reported still count.
+    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. For an invited key,
+    ``registered_by`` is its invitation, and for that key's agents it is the invited key. ``retired`` marks a key that
+    was revoked because its node left the cluster. The facts that it has reported still count.
     """
 
     name: str
@@ -30,52 +30,57 @@ class Identity(Item, frozen=True):
     retired: bool | msgspec.UnsetType = msgspec.UNSET
 
 
-class Identities(Region, frozen=True):
-    """The registered identities, by principal."""
+class IdentitiesRegion(StateRegion, frozen=True):
+    """Holds the registered identities, by principal."""
 
     phase: str = "OPEN"
     entries: MerkleMap[Identity] = field(default_factory=MerkleMap)
 
 
-class Flag(Item, frozen=True):
-    """A feature flag; ``expires_ms`` 0 means never."""
+class FeatureFlag(StateValue, frozen=True):
+    """Holds the value of a feature flag. If ``expires_ms`` is 0, it never expires."""
 
     value: str
     expires_ms: int = 0
 
 
-class Flags(Region, frozen=True):
-    """Routing and bypass flags (Brief §13)."""
+class FlagsRegion(StateRegion, frozen=True):
+    """Holds the routing and bypass flags (Brief §13)."""
 
     phase: str = "OPEN"
-    values: dict[str, Flag] = {}
+    values: dict[str, FeatureFlag] = {}
 
 
-class Settings(Region, frozen=True):
-    """The settings that differ from their defaults, and the ``retention`` of projects that have none of their own."""
+class SettingsRegion(StateRegion, frozen=True):
+    """Holds the settings that differ from their defaults, and the ``retention`` policy for projects that have none
+    of their own.
+    """
 
     phase: str = "OPEN"
     values: dict[str, Any] = {}
     retention: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET
 
 
-class ChartInForce(Region, frozen=True):
-    """The chart and reducer semantics that apply to the next entry."""
+class ActiveChartRegion(StateRegion, frozen=True):
+    """Identifies the chart, and so the rules, that apply to the next log entry."""
 
     phase: str = "OPEN"
     chart_hash: str = ""
     version: str = ""
 
 
-class Ledgers(Region, frozen=True):
-    """Pruning horizons: keys applied before the log index ``horizons[project]`` may be used anew."""
+class LedgerHorizonsRegion(StateRegion, frozen=True):
+    """Holds the pruning horizon of each project.
+
+    Idempotency keys that were applied before the log index ``horizons[project]`` may be used again.
+    """
 
     phase: str = "OPEN"
     horizons: dict[str, int] = {}
 
 
-class Rollout(Region, frozen=True):
-    """The plan in force, when it was signed, and the stop sign that halted it (Brief §13)."""
+class RolloutRegion(StateRegion, frozen=True):
+    """Holds the current rollout plan, when it was signed, and the stop sign that halted it (Brief §13)."""
 
     phase: str = "OPEN"
     sign: str = ""

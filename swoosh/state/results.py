@@ -7,14 +7,14 @@ from enum import StrEnum
 from msgspec import UNSET, UnsetType, field
 
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.execution import DeliveredWork, Task
 
 
-class FinishedTask(Item, frozen=True):
-    """A task that was done when its plan ended, at the time ``since_ms``.
+class FinishedTask(StateValue, frozen=True):
+    """Holds a task that was done when its plan ended, at the time ``since_ms``.
 
-    The plan was that of the project's cycle number ``cycle``. It was ``delivered``, or else an operator dropped it.
+    The plan was that of the project's cycle number ``cycle``. It was either ``delivered``, or dropped by an operator.
     """
 
     task: Task
@@ -34,7 +34,7 @@ class CycleOutcome(StrEnum):
     """An operator dropped its plan."""
 
 
-class CycleResult(Item, frozen=True):
+class CycleResult(StateValue, frozen=True):
     """Says what a cycle of a council on the board has ``delivered``, out of so many ``planned`` tasks.
 
     The ``pending`` tasks were accepted, and a later cycle submits them.
@@ -50,7 +50,7 @@ class CycleResult(Item, frozen=True):
     pending: tuple[str, ...] = ()
 
 
-class Results(Region, frozen=True):
+class CouncilResultsRegion(StateRegion, frozen=True):
     """The finished tasks of a council's earlier plans, from statechart 7 on.
 
     A task keeps its id until a later plan uses that id again, and is then called ``ID@CYCLE``. ``cycles`` is the number

@@ -5,20 +5,25 @@ from __future__ import annotations
 import msgspec
 from msgspec import field
 
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 
 
-class RetentionPolicy(Item, frozen=True):
-    """For how long records, idempotency keys and finished tasks stay on the nodes; a period of 0 is for ever. With
-    ``archive``, nothing leaves before it is in the archive."""
+class RetentionPolicy(StateValue, frozen=True):
+    """Says how long records, idempotency keys and finished tasks stay on the nodes.
+
+    A period of 0 means forever. With ``archive``, nothing is removed before it is in the archive.
+    """
 
     period_ms: int = 0
     archive: bool = False
 
 
-class RemovedRecords(Item, frozen=True):
-    """The records of a project up to number ``seq`` are removed. The hashes are the ends of its chains after that
-    record, so checks start with them. No removed record is later than ``index``, ``stamp_ms`` and ``hlc``."""
+class RemovedRecords(StateValue, frozen=True):
+    """Says that a project's records up to the sequence number ``seq`` are removed.
+
+    The hashes are the ends of its chains after that record, so verification starts from them. No removed record is
+    later than ``index``, ``stamp_ms`` and ``hlc``.
+    """
 
     seq: int
     index: int
@@ -30,16 +35,19 @@ class RemovedRecords(Item, frozen=True):
     ledger_digest: str
 
 
-class Erasure(Item, frozen=True):
-    """The principal ``by`` has erased the project, at this time and log index."""
+class Erasure(StateValue, frozen=True):
+    """Records that the principal ``by`` erased the project, at this time and log index."""
 
     by: str
     at_ms: int
     index: int
 
 
-class Retention(Region, frozen=True):
-    """What has left the nodes. Without a ``policy`` of its own, a project has that of the cluster."""
+class RetentionRegion(StateRegion, frozen=True):
+    """Records a project's retention policy, and which of its data has been removed from the nodes.
+
+    Without a ``policy`` of its own, a project uses that of the cluster.
+    """
 
     phase: str = "OPEN"
     policy: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET

@@ -15,17 +15,17 @@ import msgspec
 from swoosh import canonical
 from swoosh.merkle import MerkleMap
 from swoosh.state.board.region import Tasks
-from swoosh.state.hashes import new_project
-from swoosh.state.project import Project, ProjectRegions, regions_type
-from swoosh.state.structure import COLLECTIONS, REGIONS, in_use
+from swoosh.state.hashes import build_new_project
+from swoosh.state.project import Project, ProjectRegions, get_regions_type
+from swoosh.state.structure import COLLECTION_VALUE_TYPES, REGION_TYPES, get_regions_in_use
 
 Row = tuple[tuple[str, ...], bytes | None]
-STEP_ENTRIES = 32
-_REGION_PATH = 2
+ENTRIES_PER_HASH_STEP = 32
+_REGION_KEY_LENGTH = 2
 
 
-class Head(msgspec.Struct, frozen=True):
-    """The current hash of a project's state, and the ends of its chains."""
+class ProjectHeadRow(msgspec.Struct, frozen=True):
+    """Holds the current hash of a project's state, and the ends of its chains."""
 
     state_hash: str
     seq: int
@@ -34,16 +34,16 @@ class Head(msgspec.Struct, frozen=True):
     ledger_digest: str
 
 
-def rows_changed(before: Project | None, after: Project) -> Iterator[Row]:
-    """The rows that differ between two versions of a project; None as value means the row is gone."""
-    head = Head(after.state_hash, after.seq, after.wal_head, after.dr_head, after.ledger_digest)
+def iter_changed_rows(before: Project | None, after: Project) -> Iterator[Row]:
+    """Yield the rows that differ between two versions of a project. A value of None means that the row is deleted."""
+    head = ProjectHeadRow(after.state_hash, after.seq, after.wal_head, after.dr_head, after.ledger_digest)
     yield (after.id,), canonical.encode(head)
-    olds = in_use(before.regions) if before else {}
-    for name, new in in_use(after.regions).items():
+    olds = get_regions_in_use(before.regions) if before else {}
+    for name, new in get_regions_in_use(after.regions).items():
         old = olds.get(name)
         if new is old:
             continue
-        maps = COLLECTIONS[type(after.regions)].get(name, {})
+        maps = COLLECTION_VALUE_TYPES[type(after.regions)].get(name, {})
         plain = msgspec.structs.replace(new, **{attribute: MerkleMap() for attribute in maps}) if maps else new
         yield (after.id, name), _encode_rows(plain)
         for attribute in maps:
@@ -53,79 +53,83 @@ def rows_changed(before: Project | None, after: Project) -> Iterator[Row]:
                 yield (after.id, name, attribute, key), None if value is None else canonical.encode(value)
 
 
-def project_from_rows(project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]]) -> Project:
-    """The project that the rows describe.
+def load_project_from_rows(project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]]) -> Project:
+    """Build a project from its stored rows.
 
     The hash is recomputed from the regions. The caller must compare it with the one in the head row.
     """
     rest = []
     entries: dict[tuple[str, str], dict[str, Any]] = {}
     for path, data in rows:
-        if len(path) > _REGION_PATH:
-            entries.setdefault((path[1], path[2]), {})[path[3]] = _entry_of(project_id, path, data)
+        if len(path) > _REGION_KEY_LENGTH:
+            entries.setdefault((path[1], path[2]), {})[path[3]] = _decode_collection_entry(project_id, path, data)
         else:
             rest.append((path, data))
-    return _put_together(project_id, rest, {place: MerkleMap(values) for place, values in entries.items()})
+    return _assemble_project(project_id, rest, {place: MerkleMap(values) for place, values in entries.items()})
 
 
-def project_in_steps(project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]]) -> Generator[None, None, Project]:
-    """Like ``project_from_rows``, but in small steps with a ``yield`` after each, however large the project is."""
+def load_project_in_steps(
+    project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]]
+) -> Generator[None, None, Project]:
+    """Build a project as ``load_project_from_rows`` does, but in small steps with a ``yield`` after each, however
+    large the project is.
+    """
     rest = []
     entries: dict[tuple[str, str], MerkleMap[Any]] = {}
     for number, (path, data) in enumerate(rows):
-        if len(path) > _REGION_PATH:
+        if len(path) > _REGION_KEY_LENGTH:
             place = (path[1], path[2])
             held = entries.get(place, MerkleMap())
-            entries[place] = held.set(path[3], _entry_of(project_id, path, data))
-            if number % STEP_ENTRIES == 0:
+            entries[place] = held.set(path[3], _decode_collection_entry(project_id, path, data))
+            if number % ENTRIES_PER_HASH_STEP == 0:
                 _ = entries[place].root  # else all its hashes are computed in one step at the end
         else:
             rest.append((path, data))
         yield
-    return _put_together(project_id, rest, entries)
+    return _assemble_project(project_id, rest, entries)
 
 
-def _entry_of(project_id: str, path: tuple[str, ...], data: bytes) -> Any:
-    return msgspec.json.decode(data, type=COLLECTIONS[regions_type(project_id)][path[1]][path[2]])
+def _decode_collection_entry(project_id: str, path: tuple[str, ...], data: bytes) -> Any:
+    return msgspec.json.decode(data, type=COLLECTION_VALUE_TYPES[get_regions_type(project_id)][path[1]][path[2]])
 
 
-def _put_together(
+def _assemble_project(
     project_id: str, rows: Iterable[tuple[tuple[str, ...], bytes]], maps: Mapping[tuple[str, str], MerkleMap[Any]]
 ) -> Project:
-    kind = regions_type(project_id)
-    head, regions = Head("", 0, "", "", ""), dict[str, Any]()
+    kind = get_regions_type(project_id)
+    head, regions = ProjectHeadRow("", 0, "", "", ""), dict[str, Any]()
     for path, data in rows:
         if len(path) == 1:
-            head = msgspec.json.decode(data, type=Head)
+            head = msgspec.json.decode(data, type=ProjectHeadRow)
         else:
-            regions[path[1]] = msgspec.json.decode(data, type=REGIONS[kind][path[1]], dec_hook=_empty_map)
+            regions[path[1]] = msgspec.json.decode(data, type=REGION_TYPES[kind][path[1]], dec_hook=_decode_merkle_map)
     for (region, attribute), entries in maps.items():
         regions[region] = msgspec.structs.replace(regions[region], **{attribute: entries})
-    fresh = new_project(project_id, kind(**regions))
+    fresh = build_new_project(project_id, kind(**regions))
     if fresh.state_hash != head.state_hash and kind is ProjectRegions:
         # Version 0.4 left the earlier row in the store when a board without tasks got the default rules again.
-        again = new_project(project_id, msgspec.structs.replace(fresh.regions, tasks=Tasks()))
+        again = build_new_project(project_id, msgspec.structs.replace(fresh.regions, tasks=Tasks()))
         fresh = again if again.state_hash == head.state_hash else fresh
     return msgspec.structs.replace(
         fresh, seq=head.seq, wal_head=head.wal_head, dr_head=head.dr_head, ledger_digest=head.ledger_digest
     )
 
 
-def stored_head(head_row: bytes) -> Head:
-    """The content of a head row."""
-    return msgspec.json.decode(head_row, type=Head)
+def decode_head_row(head_row: bytes) -> ProjectHeadRow:
+    """Decode the head row of a project."""
+    return msgspec.json.decode(head_row, type=ProjectHeadRow)
 
 
-def _no_entries(value: Any) -> Any:
+def _encode_map_as_empty(value: Any) -> Any:
     if isinstance(value, MerkleMap):
         return {}
     raise TypeError(f"{type(value).__name__} cannot be stored")
 
 
-def _empty_map(kind: type[Any], value: Any) -> Any:
+def _decode_merkle_map(kind: type[Any], value: Any) -> Any:
     if typing.get_origin(kind) is MerkleMap or kind is MerkleMap:
         return MerkleMap(value)
     raise TypeError(f"{kind} cannot be read back")
 
 
-_encode_rows = canonical.encoder(_no_entries)
+_encode_rows = canonical.build_encoder(_encode_map_as_empty)

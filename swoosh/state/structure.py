@@ -11,24 +11,27 @@ from typing import Any
 import msgspec
 
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Region
+from swoosh.state.base import StateRegion
 from swoosh.state.project import ADDED_REGIONS, ClusterRegions, Project, ProjectRegions, Regions
 
 _names: dict[type[Any], dict[str, str]] = {}
 
 
-def served_names(regions: type[msgspec.Struct]) -> dict[str, str]:
-    """{attribute: name over HTTP}. Cached for each type, because msgspec evaluates the annotations each time."""
+def get_served_names(regions: type[msgspec.Struct]) -> dict[str, str]:
+    """Map each attribute of a Struct to its name over HTTP.
+
+    The result is cached for each type, because msgspec evaluates the annotations each time.
+    """
     if regions not in _names:
         _names[regions] = {info.name: info.encode_name for info in msgspec.structs.fields(regions)}
     return _names[regions]
 
 
-def _collections(regions: type[msgspec.Struct]) -> dict[str, dict[str, type[Any]]]:
-    """{region attribute: {collection attribute: value type}}."""
+def _find_collection_types(regions: type[msgspec.Struct]) -> dict[str, dict[str, type[Any]]]:
+    """Map each region's attribute to its collections, and each collection's attribute to the type of its values."""
     found: dict[str, dict[str, type[Any]]] = {}
-    for region, kind in REGIONS[regions].items():
-        if isinstance(kind, type) and issubclass(kind, Region):
+    for region, kind in REGION_TYPES[regions].items():
+        if isinstance(kind, type) and issubclass(kind, StateRegion):
             hints = typing.get_type_hints(kind)
             maps = {n: typing.get_args(h)[0] for n, h in hints.items() if typing.get_origin(h) is MerkleMap}
             if maps:
@@ -36,33 +39,38 @@ def _collections(regions: type[msgspec.Struct]) -> dict[str, dict[str, type[Any]
     return found
 
 
-REGIONS: dict[type[Any], dict[str, Any]] = {
+REGION_TYPES: dict[type[Any], dict[str, Any]] = {
     kind: typing.get_type_hints(kind) for kind in (ProjectRegions, ClusterRegions)
 }
-"""{region attribute: type}. Cached, because reading the type hints of a class takes longer than hashing a region."""
-SERVED: dict[type[Any], dict[str, str]] = {kind: served_names(kind) for kind in REGIONS}
-COLLECTIONS: dict[type[Any], dict[str, dict[str, type[Any]]]] = {kind: _collections(kind) for kind in REGIONS}
+"""Maps each region's attribute to its type.
+
+It is cached, because reading the type hints of a class takes longer than hashing a region.
+"""
+SERVED_REGION_NAMES: dict[type[Any], dict[str, str]] = {kind: get_served_names(kind) for kind in REGION_TYPES}
+COLLECTION_VALUE_TYPES: dict[type[Any], dict[str, dict[str, type[Any]]]] = {
+    kind: _find_collection_types(kind) for kind in REGION_TYPES
+}
 
 
-def in_use(regions: Regions) -> dict[str, Any]:
-    """{attribute: region} of all regions but the added ones that the project has never used."""
-    names = SERVED[type(regions)]
+def get_regions_in_use(regions: Regions) -> dict[str, Any]:
+    """Return all regions by attribute, except those of ``ADDED_REGIONS`` that the project has never used."""
+    names = SERVED_REGION_NAMES[type(regions)]
     return {n: getattr(regions, n) for n in names if n not in ADDED_REGIONS or names[n] in regions.epoch}
 
 
-def _paths(regions: type[Any]) -> list[str]:
+def _build_collection_paths(regions: type[Any]) -> list[str]:
     return [
-        f"{SERVED[regions][region]}.{served}"
-        for region, fields in COLLECTIONS[regions].items()
-        for attribute, served in served_names(REGIONS[regions][region]).items()
+        f"{SERVED_REGION_NAMES[regions][region]}.{served}"
+        for region, fields in COLLECTION_VALUE_TYPES[regions].items()
+        for attribute, served in get_served_names(REGION_TYPES[regions][region]).items()
         if attribute in fields
     ]
 
 
-_COLLECTION_PATHS = {kind: _paths(kind) for kind in REGIONS}
+_COLLECTION_PATHS = {kind: _build_collection_paths(kind) for kind in REGION_TYPES}
 
 
-def collection_paths(project: Project) -> list[str]:
-    """``Region.Field`` of every member that is hashed by entry."""
+def list_collection_paths(project: Project) -> list[str]:
+    """List the ``Region.Field`` path of every collection of the project that is hashed entry by entry."""
     paths = _COLLECTION_PATHS[type(project.regions)]
     return [path for path in paths if path.partition(".")[0] in project.region_hashes]

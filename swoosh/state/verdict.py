@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class Verdict(Item, frozen=True):
+class Verdict(StateValue, frozen=True):
     """A member's latest verdict on a task: ``approve`` or ``reject``.
 
     An approval on the board may have a ``signature``; see statements.py. In a council, statechart 7 marks a verdict

@@ -10,11 +10,11 @@ from cluster.agents.connecting import RUNNING_LOCK, open_client
 from cluster.agents.copies import CopiedRepositoryError, find_original
 from cluster.agents.home import OUTSIDE_KEYS, Membership, find_home, user_cache_folder
 from cluster.agents.local import node_ports
-from cluster.agents.local.background import exclusively
-from cluster.agents.local.membership import Join, OwnCluster, join, own_nodes
+from cluster.agents.local.background import hold_up_lock
+from cluster.agents.local.membership import JoinOptions, LocalClusterOptions, join_cluster, prepare_local_nodes
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.names import try_lock
-from cluster.agents.page.address import token_of
+from cluster.agents.page.address import load_or_create_token
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Key, Policy, Unavailable
@@ -29,7 +29,7 @@ ELSEWHERE = Membership(("http://127.0.0.1:9",), "atlas")
 def taken(monkeypatch):
     """The ports that other programs use. No node is started here."""
     ports = set()
-    monkeypatch.setattr(node_ports, "is_taken", lambda address: address[1] in ports)
+    monkeypatch.setattr(node_ports, "is_port_in_use", lambda address: address[1] in ports)
     return ports
 
 
@@ -47,9 +47,9 @@ async def home(repository):
 def start(home, **wanted):
     """What `swoosh up` does before its nodes run. Returns what it says."""
     said = []
-    with exclusively(home):
-        own_nodes(home, OwnCluster(**wanted), LocalServer(), ManualClock(), said.append)
-        token_of(home)
+    with hold_up_lock(home):
+        prepare_local_nodes(home, LocalClusterOptions(**wanted), LocalServer(), ManualClock(), said.append)
+        load_or_create_token(home)
     return " ".join(said)
 
 
@@ -78,7 +78,7 @@ async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, ca
         assert not start(home)
     assert f"This is a copy of {home.git_folder}" in start(copy)
     assert not start(home) and not start(copy)
-    assert (port(home), port(copy)) == (8101, 8111) and token_of(home) != token_of(copy)
+    assert (port(home), port(copy)) == (8101, 8111) and load_or_create_token(home) != load_or_create_token(copy)
 
 
 async def test_a_moved_folder_keeps_its_ports_from_later_repositories(home, tmp_path):
@@ -112,7 +112,7 @@ async def test_three_nodes_get_other_ports_and_keep_the_users_settings(home):
     file.write_text(f"scrub_seconds = 9002  # mine\n{file.read_text()}")
     assert "port 9002 from now on, instead of 9001" in start(home, port=9002)
     assert not start(home) and not start(home, port=9002)
-    settings = config.load(file, {}).file
+    settings = config.load_config(file, {}).file
     assert (settings.http.listen, settings.peer.listen) == ("127.0.0.1:9003", "127.0.0.1:9103")
     assert list(settings.members.values()) == [f"127.0.0.1:{each}" for each in (9102, 9103, 9104)]
     assert home.membership().endpoints == tuple(f"http://127.0.0.1:{each}" for each in (9002, 9003, 9004))
@@ -187,12 +187,12 @@ async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(ho
 async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_another_clone(home, tmp_path):
     key, second = Key.generate(), await find_home(Repository(tmp_path / "second").path)
     for each in (home, second):
-        with exclusively(each):
+        with hold_up_lock(each):
             each.join(ELSEWHERE, key)
-    place = (await PlanCheckout.of(home)).place
+    place = (await PlanCheckout.from_home(home)).place
     home = await moved(home)
     assert not start(home)
-    assert (await PlanCheckout.of(home)).place == place != (await PlanCheckout.of(second)).place
+    assert (await PlanCheckout.from_home(home)).place == place != (await PlanCheckout.from_home(second)).place
 
 
 async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, home, tmp_path):
@@ -201,12 +201,12 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
     repository.git("remote", "add", "origin", "https://git.example/atlas")
     (tmp_path / "op.pem").write_bytes(key.pem())
     async with listening(desk) as url:
-        with exclusively(home):
-            await join(home, wanted := Join((url,), key, key_file=tmp_path / "op.pem"))
+        with hold_up_lock(home):
+            await join_cluster(home, wanted := JoinOptions((url,), key, key_file=tmp_path / "op.pem"))
         home.agent_key_file("ada").parent.mkdir()
         home.agent_key_file("ada").touch()
         for each in (copy := await copied(home), home):
-            await join(each, wanted)
+            await join_cluster(each, wanted)
     assert not find_original(copy) and not copy.agent_key_file("ada").exists() and home.agent_key_file("ada").exists()
     assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS).iterdir()] == [tmp_path / "op.pem"]
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.agents.git.command import GitError, git
 from cluster.agents.home import Membership, find_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.runner.pool import Options
+from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import run_agents
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Key
@@ -73,7 +73,7 @@ async def test_a_full_disk_leaves_the_key_that_was_there(tmp_path: Path, monkeyp
     def fail(path: Path, data: bytes) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("cluster.agents.home.write_private", fail)
+    monkeypatch.setattr("cluster.agents.home.write_private_file", fail)
     with pytest.raises(OSError, match="No space left"):
         home.join(joined, key)
     assert home.key().principal == key.principal
@@ -85,7 +85,7 @@ async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -
     async with listening(Desk()) as url:
         (await find_home(repository.path)).join(Membership((url,), "atlas"), Key.generate())
         with pytest.raises(GitError, match="'orign' does not appear to be a git repository"):
-            await run_agents(await find_home(repository.path), [], Options(), SandboxMode.OFF, print)
+            await run_agents(await find_home(repository.path), [], PoolOptions(), SandboxMode.OFF, print)
 
 
 async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

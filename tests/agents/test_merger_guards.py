@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.git.branches import kept_branch, task_branch
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.state import Delivery, TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story
@@ -104,12 +104,12 @@ async def test_a_merge_at_the_forge_is_reported_only_once_the_base_branch_shows_
 async def test_a_persons_commit_stays_on_the_target_when_a_forge_takes_over(team):
     await team.begin("parser")
     merging = team.helper(has_token=False)
-    await team.until(lambda: TARGET in team.branches)
-    team.push(TARGET, {"theirs": "text\n"})
+    await team.until(lambda: DEFAULT_TARGET_BRANCH in team.branches)
+    team.push(DEFAULT_TARGET_BRANCH, {"theirs": "text\n"})
     await team.until(lambda: team.queue.foreign)
     await merging.stop()
     sure(await team.operator.set_delivery(Delivery("github")))
     team.helper()
     await team.deliver("parser")
-    assert (team.branches[TARGET],) == team.queue.foreign
+    assert (team.branches[DEFAULT_TARGET_BRANCH],) == team.queue.foreign
     assert team.warnings() == ["target_ahead"]

@@ -1,7 +1,7 @@
 """What a merger warns of is in the log for as long as its cause lasts. On virtual time."""
 
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.server import reply_of
@@ -13,7 +13,7 @@ async def break_main(team):
     """Returns the helper that leaves out the user's newest commit."""
     await team.begin("parser")
     helper = team.helper(has_token=False)
-    await team.until(lambda: TARGET in team.branches)
+    await team.until(lambda: DEFAULT_TARGET_BRANCH in team.branches)
     team.fails = lambda files, _: files.get("state") == "broken\n"
     team.push("main", {"state": "broken\n"})
     await team.until(lambda: team.warnings() or helper.merger.unrecorded_warnings())
@@ -24,7 +24,7 @@ async def break_main(team):
 async def test_a_warning_outlasts_its_merger_keeps_its_time_and_is_cleared_by_another(team):
     await (await break_main(team)).stop()
     (warning,) = team.queue.warnings
-    assert (warning.code, warning.commit) == (Problem.COMMITS_LEFT_OUT, team.branches["main"])
+    assert (warning.code, warning.commit) == (MergerProblem.COMMITS_LEFT_OUT, team.branches["main"])
     assert warning.detail == "a test fails"
     second = team.helper(has_token=False)
     await team.clock.sleep(300)
@@ -58,7 +58,7 @@ async def test_mergers_that_disagree_do_not_take_turns_at_the_log(team):
     team.helper(has_token=False, machine=offline)
     await team.work("parser")
     await team.until(lambda: team.task("parser").delay)
-    assert team.warnings() == [team.task("parser").delay_cause] == [Problem.REPOSITORY_ERROR]
+    assert team.warnings() == [team.task("parser").delay_cause] == [MergerProblem.REPOSITORY_ERROR]
     team.helper(has_token=False)
     await team.clock.sleep(600)
     assert (team.task("parser").state, team.warnings()) == ("MERGED", [])
@@ -71,14 +71,14 @@ async def test_what_has_happened_to_the_branches_is_recorded(team):
     team.helper(has_token=False)
     await team.work("parser")
     await team.until_state("parser", "MERGED")
-    team.branches[TARGET] = team.branches["main"]
-    await team.until(lambda: team.warnings() == [Problem.WORK_RESTORED])
-    del team.branches[TARGET]
-    await team.until(lambda: Problem.WORK_LOST in team.warnings())
+    team.branches[DEFAULT_TARGET_BRANCH] = team.branches["main"]
+    await team.until(lambda: team.warnings() == [MergerProblem.WORK_RESTORED])
+    del team.branches[DEFAULT_TARGET_BRANCH]
+    await team.until(lambda: MergerProblem.WORK_LOST in team.warnings())
     main = team.branches.pop("main")
-    await team.until(lambda: Problem.BASE_MISSING in team.warnings())
+    await team.until(lambda: MergerProblem.BASE_MISSING in team.warnings())
     team.branches["main"] = main
-    await team.until(lambda: team.warnings() == [Problem.WORK_RESTORED, Problem.WORK_LOST])
+    await team.until(lambda: team.warnings() == [MergerProblem.WORK_RESTORED, MergerProblem.WORK_LOST])
 
 
 @story
@@ -86,7 +86,10 @@ async def test_errors_of_a_forge_are_warnings_until_it_answers_again(team):
     await team.begin("parser")
     team.helper()
     request = await team.deliver("parser")
-    for status, path, code in (503, "/", Problem.FORGE_UNAVAILABLE), (422, "/reviews", Problem.PULL_REQUEST_ERROR):
+    for status, path, code in (
+        (503, "/", MergerProblem.FORGE_UNAVAILABLE),
+        (422, "/reviews", MergerProblem.PULL_REQUEST_ERROR),
+    ):
         team.forge.interfere = lambda sent, status=status, path=path: reply_of(status, {}) if path in sent.url else None
         team.forge.review("grace", request.number, "approve", "")
         await team.until(lambda code=code: team.warnings() == [code], 600)
@@ -98,7 +101,7 @@ def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
     async def run(team):
         merger = (await break_main(team)).merger
         assert merger.is_following_blocked
-        assert [each.code for each in merger.unrecorded_warnings()] == [Problem.COMMITS_LEFT_OUT]
+        assert [each.code for each in merger.unrecorded_warnings()] == [MergerProblem.COMMITS_LEFT_OUT]
         team.push("main", {"state": "mended\n"})
         await team.until(lambda: not merger.unrecorded_warnings())
         assert not merger.is_following_blocked
@@ -107,6 +110,8 @@ def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
         team.upgrade()
         await team.clock.sleep(600)
         await team.work("parser")
-        await team.until(lambda: team.warnings() == [Problem.COMMITS_LEFT_OUT] and not merger.unrecorded_warnings())
+        await team.until(
+            lambda: team.warnings() == [MergerProblem.COMMITS_LEFT_OUT] and not merger.unrecorded_warnings()
+        )
 
     on_virtual_time(run, chart=5)

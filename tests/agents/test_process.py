@@ -12,9 +12,9 @@ import pytest
 
 from cluster.agents import process
 from cluster.agents.interfaces import PreparedCommand
-from cluster.agents.policy.runs import Stop
+from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.process import GAP, OutputFile
-from cluster.runtime.children import PACKAGES
+from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.clock import SystemClock
 
 linux = pytest.mark.skipif(sys.platform != "linux", reason="the test uses setsid and /proc")
@@ -74,7 +74,7 @@ def is_running(pid):
 async def test_the_output_is_kept_as_it_was_printed(sh):
     (sh.folder / "in").write_text("one\r\n")
     ended = await sh.run(r"cat; printf '\033[1mtwo\n' >&2; printf 'thr\377'; exit 3", stdin=sh.folder / "in")
-    assert (ended.stop, ended.code) == (Stop.EXITED, 3)
+    assert (ended.stop, ended.code) == (CommandEndCause.EXITED, 3)
     assert sh.output.path.read_bytes() == b"one\r\n\x1b[1mtwo\nthr\xff"
     assert sh.lines == ["one", "\x1b[1mtwo", "thr\ufffd"]
     assert sh.output.tail(2) == "two\nthr\ufffd"
@@ -88,7 +88,7 @@ async def test_commands_append_in_turn(sh):
 
 async def test_a_signal_is_no_exit_code(sh):
     ended = await sh.run("kill -9 $$")
-    assert (ended.stop, ended.code) == (Stop.SIGNAL, 9)
+    assert (ended.stop, ended.code) == (CommandEndCause.SIGNAL, 9)
 
 
 async def test_a_missing_program_cannot_be_started(sh):
@@ -101,9 +101,9 @@ async def test_a_missing_program_cannot_be_started(sh):
 async def test_time_in_which_the_machine_slept_is_not_counted(sh):
     clock = Stepping(1, 1, 9_000)
     ended = await sh.run("exec sleep 60", seconds=5, clock=clock)
-    assert (ended.stop, round(ended.seconds)) == (Stop.TIMEOUT, 5)
+    assert (ended.stop, round(ended.seconds)) == (CommandEndCause.TIMEOUT, 5)
     ended = await sh.run("exec sleep 60", silence=5, clock=Stepping(1, 9_000))
-    assert (ended.stop, round(ended.seconds)) == (Stop.SILENCE, 5)
+    assert (ended.stop, round(ended.seconds)) == (CommandEndCause.SILENCE, 5)
 
 
 async def test_output_ends_a_silence(sh):
@@ -114,17 +114,17 @@ async def test_output_ends_a_silence(sh):
         return False
 
     ended = await sh.run("exec sleep 60", silence=2, clock=Stepping(), is_hopeless=prints_three_times)
-    assert (ended.stop, ended.seconds) == (Stop.SILENCE, 6)
+    assert (ended.stop, ended.seconds) == (CommandEndCause.SILENCE, 6)
 
 
 async def test_a_hopeless_command_is_stopped(sh):
     ended = await sh.run("echo 401; exec sleep 60", is_hopeless=lambda: bool(sh.lines))
-    assert (ended.stop, ended.code) == (Stop.EXITED, 1)
+    assert (ended.stop, ended.code) == (CommandEndCause.EXITED, 1)
 
 
 @linux
 async def test_cancelling_ends_a_command_that_ignores_the_request(sh, monkeypatch):
-    monkeypatch.setattr(process, "GRACE_SECONDS", 0.05)
+    monkeypatch.setattr(process, "KILL_GRACE_SECONDS", 0.05)
     running = asyncio.ensure_future(sh.run("trap '' TERM; sleep 600 & echo $!; echo $$; wait"))
     await sh.until(lambda: len(sh.lines) == 2)
     running.cancel()
@@ -134,7 +134,7 @@ async def test_cancelling_ends_a_command_that_ignores_the_request(sh, monkeypatc
 
 
 async def test_what_a_stopped_command_says_last_is_read(sh, monkeypatch):
-    monkeypatch.setattr(process, "GRACE_SECONDS", 60)
+    monkeypatch.setattr(process, "KILL_GRACE_SECONDS", 60)
     running = asyncio.ensure_future(sh.run("trap 'echo bye; exit' TERM; echo here; while :; do sleep 0.01; done"))
     await sh.until(lambda: sh.lines)
     running.cancel()
@@ -149,7 +149,10 @@ def test_a_command_and_its_children_end_when_this_process_is_killed(tmp_path):
         "import asyncio, pathlib; from tests.agents.test_process import Shell; "
         f"asyncio.run(Shell(pathlib.Path({str(tmp_path)!r})).run('setsid sleep 600 > pipe & wait'))"
     )
-    with subprocess.Popen([sys.executable, "-c", program], cwd=PACKAGES) as helper, (tmp_path / "pipe").open() as pipe:
+    with (
+        subprocess.Popen([sys.executable, "-c", program], cwd=PACKAGE_ROOT) as helper,
+        (tmp_path / "pipe").open() as pipe,
+    ):
         helper.kill()
         assert pipe.read() == ""  # the grandchild holds the other end while it runs
 

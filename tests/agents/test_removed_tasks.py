@@ -3,25 +3,25 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.attempts.permissions import is_untrusted
+from cluster.agents.policy.attempts.permissions import is_untrusted_task
 from cluster.agents.policy.plans import goals
-from cluster.agents.policy.plans.sync import only_add
+from cluster.agents.policy.plans.sync import decide_add_only_sync
 from cluster.agents.policy.reports import task_list
-from cluster.agents.policy.reports.news import news
-from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
-from cluster.agents.policy.tasks.revert import is_reverted, source_for
-from cluster.agents.policy.tasks.unmerged_dependencies import unmerged_dependencies
-from cluster.agents.policy.views.board import Selection, board_view
-from cluster.agents.policy.views.graph import graph_view
-from cluster.agents.policy.views.needs import all_done
-from cluster.agents.policy.views.slices import at_once
-from cluster.agents.policy.views.source import Source
-from cluster.agents.policy.views.task import task_view
+from cluster.agents.policy.reports.news import describe_board_changes
+from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
+from cluster.agents.policy.tasks.revert import build_revert_source, is_reverted
+from cluster.agents.policy.tasks.unmerged_dependencies import list_unmerged_dependencies
+from cluster.agents.policy.views.board import CardSelection, build_board_view
+from cluster.agents.policy.views.graph import build_graph_view
+from cluster.agents.policy.views.needs import build_all_done_notice
+from cluster.agents.policy.views.slices import run_without_pauses
+from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.task import build_task_view
 from cluster.agents.pull_requests.policy import decision
 from cluster.agents.runner import background
 from swoosh.client.task_index import IndexedTasks
-from swoosh.client.tasks import Seen, Snapshot
-from swoosh.removed_tasks import remains
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
+from swoosh.removed_tasks import build_removed_task
 from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
 from tests.helpers.issue_site import COMMIT, MERGE, followed, site
 from tests.helpers.plan_sync import DONE, desk, empty, item, plan_of
@@ -48,7 +48,7 @@ def test_a_plan_leaves_removed_tasks_alone_whatever_becomes_of_their_items(desk)
         "finished, and removed after the retention period: heron (dropped), walrus (merged); tick it, or give it "
         "another {#name}"
     ]
-    assert is_quiet(only_add([plan_of(["Walrus", "Heron"])], desk.tasks))
+    assert is_quiet(decide_add_only_sync([plan_of(["Walrus", "Heron"])], desk.tasks))
     desk.sync("Walrus", item("Otter", "walrus"))
     assert desk.tasks["otter"].after == ("walrus",) and desk.claim("otter")
 
@@ -126,44 +126,44 @@ WHOLE = {
     "newer": BoardTask("Newer", 4, state="MERGED", after=("merged",), commit=COMMIT, merged=MERGE),
     "open": BoardTask("Open", 5, after=("newer", "part"), part_of="goal"),
 }
-BEFORE = Seen(TaskRules(), IndexedTasks.of(WHOLE))
-REMOVED = {name: remains(WHOLE[name]) for name in ("merged", "goal", "part")}
-AFTER = Seen(TaskRules(), BEFORE.tasks.with_changes(REMOVED))
+BEFORE = BoardSnapshot(TaskRules(), IndexedTasks.from_tasks(WHOLE))
+REMOVED = {name: build_removed_task(WHOLE[name]) for name in ("merged", "goal", "part")}
+AFTER = BoardSnapshot(TaskRules(), BEFORE.tasks.with_changes(REMOVED))
 
 
 def source_of(board):
-    return Source("atlas", Snapshot(board, MergeQueue(), ProjectUsage()), 1)
+    return BoardViewSource("atlas", FullBoardSnapshot(board, MergeQueue(), ProjectUsage()), 1)
 
 
 def test_lists_count_removed_tasks_and_a_removal_is_no_news():
-    assert (AFTER.removed, AFTER.in_state("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
+    assert (AFTER.removed, AFTER.list_in_states("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
     assert (AFTER.totals.finished, AFTER.ready) == (BEFORE.totals.finished, ["open"])
-    assert task_list.left_out(AFTER, ["open"]) == "1 more is finished; --all shows it"
-    assert not list(news(BEFORE, AFTER))
+    assert task_list.describe_hidden_tasks(AFTER, ["open"]) == "1 more is finished; --all shows it"
+    assert not list(describe_board_changes(BEFORE, AFTER))
     record = RunRecord(project="atlas", as_of_ms=1, rules=AFTER.rules, tasks=AFTER.tasks)
-    report = report_of(record, now_ms=1, cluster_answers=True, commits=None, take_over=None, log="")
+    report = build_run_report(record, now_ms=1, cluster_answers=True, commits=None, take_over=None, log="")
     assert (report.counts, [each.task for each in report.merged]) == ({"OPEN": 1, "MERGED": 1}, ["newer"])
-    assert "3 finished tasks were removed after the retention period." in report_lines(report)
+    assert "3 finished tasks were removed after the retention period." in format_run_report(report)
 
 
 def test_the_page_leaves_removed_tasks_out_and_offers_no_action_for_them():
     source = source_of(AFTER)
-    board = at_once(board_view(source, Selection()))
+    board = run_without_pauses(build_board_view(source, CardSelection()))
     assert {card.id for column in board.columns for card in column.cards} == {"newer", "open"}
     assert (board.progress.total, board.progress.finished, board.progress.removed) == (5, 4, 3)
-    graph = at_once(graph_view(source))
+    graph = run_without_pauses(build_graph_view(source))
     assert ([node.id for node in graph.nodes], graph.note) == (["newer", "open"], None)
     for name in REMOVED:
-        view = at_once(task_view(source, name))
+        view = run_without_pauses(build_task_view(source, name))
         assert (view.actions, view.submission, view.goal, view.source, view.check_status) == ([], *[None] * 4)
         assert view.cause.endswith("and removed after the retention period.")
-    finished = all_done(source_of(Seen(TaskRules(), REMOVED)))
+    finished = build_all_done_notice(source_of(BoardSnapshot(TaskRules(), REMOVED)))
     assert finished.sentence == "3 removed after the retention period."
 
 
 def test_nobody_is_told_what_a_removed_goal_said_or_to_retry_it():
-    assert "(removed)" not in "".join(background.for_worker(WHOLE["open"], AFTER.tasks, AFTER.rules))
-    assert "reword it" in goals.standing("goal", REMOVED["goal"])
+    assert "(removed)" not in "".join(background.format_worker_background(WHOLE["open"], AFTER.tasks, AFTER.rules))
+    assert "reword it" in goals.describe_goal_status("goal", REMOVED["goal"])
 
 
 # --- what other tasks need --------------------------------------------------------------------------------------------
@@ -171,25 +171,25 @@ def test_nobody_is_told_what_a_removed_goal_said_or_to_retry_it():
 
 def test_follow_ups_of_a_strangers_removed_task_stay_untrusted():
     tasks = {
-        "issue": remains(BoardTask("Issue", 1, state="MERGED", outside=True, owner="ada")),
-        "first": remains(BoardTask("First", 2, state="DROPPED", added_by="ada", authors={"bo": 1})),
+        "issue": build_removed_task(BoardTask("Issue", 1, state="MERGED", outside=True, owner="ada")),
+        "first": build_removed_task(BoardTask("First", 2, state="DROPPED", added_by="ada", authors={"bo": 1})),
         "second": BoardTask("Second", 3, added_by="bo"),
         "other": BoardTask("Other", 4, added_by="cy"),
     }
-    assert [is_untrusted(tasks[name], tasks) for name in ("second", "other")] == [True, False]
+    assert [is_untrusted_task(tasks[name], tasks) for name in ("second", "other")] == [True, False]
 
 
 def test_removed_work_is_still_known_to_be_reverted():
-    revert = replace(WHOLE["newer"], source=source_for("merged", WHOLE["merged"]))
-    assert is_reverted("merged", {"merged": REMOVED["merged"], "revert-merged": remains(revert)})
+    revert = replace(WHOLE["newer"], source=build_revert_source("merged", WHOLE["merged"]))
+    assert is_reverted("merged", {"merged": REMOVED["merged"], "revert-merged": build_removed_task(revert)})
 
 
 def test_a_stack_of_pull_requests_reaches_through_a_removed_task():
     pull = PullRequest(1, "https://forge.example/1", COMMIT, stackable=True)
     tasks = {
         "lowest": BoardTask("Lowest", state="ACCEPTED", commit=COMMIT, pull_request=pull),
-        "between": remains(BoardTask("Between", state="DROPPED", after=("lowest",), commit=COMMIT)),
+        "between": build_removed_task(BoardTask("Between", state="DROPPED", after=("lowest",), commit=COMMIT)),
         "top": BoardTask("Top", after=("between",)),
     }
-    assert unmerged_dependencies("top", tasks) == (Dependency("lowest", COMMIT),)
-    assert not decision.is_followed(tasks["between"])
+    assert list_unmerged_dependencies("top", tasks) == (Dependency("lowest", COMMIT),)
+    assert not decision.should_watch_pull(tasks["between"])

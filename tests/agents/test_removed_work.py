@@ -5,8 +5,8 @@ import pytest
 from chaos.workload import merges
 from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.status.result import result_of
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.status.result import summarize_untaken_work
 from cluster.agents.receipts.audit import AuditRequirements, audit_history
 from cluster.agents.receipts.history import read_history
 from cluster.agents.revert.request import revert_task
@@ -42,10 +42,14 @@ async def test_untaken_work_is_carried_to_a_rebuilt_target_and_can_be_taken(stor
     await story.merge()
     assert (story.files(), story.merges(), story.ever_had("secret")) == ({"one", "two"}, ["one", "two"], False)
     one, two = (await story.tasks()).values()
-    assert [one.merged, two.merged] == story.atlas.git("rev-parse", f"{TARGET}^", TARGET).split()
+    assert [one.merged, two.merged] == story.atlas.git(
+        "rev-parse", f"{DEFAULT_TARGET_BRANCH}^", DEFAULT_TARGET_BRANCH
+    ).split()
     assert (one.removed, has_receipt(story, one.merged), has_receipt(story)) == (True, False, True)
     found = audit_history(
-        await read_history(story.atlas.path, [TARGET]), {story.board("pam").client.principal: None}, AuditRequirements()
+        await read_history(story.atlas.path, [DEFAULT_TARGET_BRANCH]),
+        {story.board("pam").client.principal: None},
+        AuditRequirements(),
     )
     assert [each.task for each in found.merges] == ["two"] and one.merged in [each.commit for each in found.others]
     assert one.merged not in [each.commit for each in found.faults]
@@ -62,7 +66,7 @@ async def test_a_choice_brings_the_removed_work_that_it_depends_on_and_the_repor
     remove_finished(story.world.solo)
     assert await take(story, "two") == [("one", "First"), ("two", "Second")]
     board, queue = await story.board().read_with_queue()
-    result = result_of(board, await read_outstanding_work(await find_home(story.atlas.path), board, queue))
+    result = summarize_untaken_work(board, await read_outstanding_work(await find_home(story.atlas.path), board, queue))
     assert (result.tasks, result.unchecked, result.untested) == (["other"], 0, 0)
 
 
@@ -83,7 +87,7 @@ async def test_a_squash_stays_taken_below_a_correction(story, is_seen_first):
 @pytest.mark.parametrize(("way", "choice"), [("squash", "keep"), ("merge", "keep"), ("merge", "drop")])
 async def test_taken_work_that_vanishes_can_be_kept_but_not_done_again(story, way, choice):
     await story.merged(one={"one": "1"})
-    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", TARGET)
+    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.merge()
     remove_finished(story.world.solo)
     story.atlas.git("reset", "--quiet", "--hard", story.base)
@@ -116,7 +120,7 @@ async def test_work_outlasts_a_purge_of_all_branches(story, is_rebuilt_first):
 async def test_a_target_that_loses_the_work_gets_it_back_and_a_reset_drops_it(story):
     await story.merged(one={"one": "1"})
     remove_finished(story.world.solo)
-    story.atlas.git("branch", "--force", TARGET, story.base)
+    story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, story.base)
     await story.merge()
     assert story.files() == {"one"}
     home, board = await find_home(story.atlas.path), story.board()

@@ -13,7 +13,7 @@ from chaos.bench.requests import BARE, RequestForm, Requests
 from chaos.bench.steps import POLICY
 from swoosh import hlc
 from swoosh.client import Client, Draft, Key, Rejected
-from swoosh.client.stamps import Stamps
+from swoosh.client.stamps import HlcGenerator
 from swoosh.client.tasks import Board
 from swoosh.hashing import digest, digest_bytes
 
@@ -25,9 +25,9 @@ COMMIT = digest_bytes(b"t-0").hex()
 @pytest.fixture(autouse=True)
 def same_time_and_keys(monkeypatch):
     """With the same stamp and idempotency key, even the signatures are the same."""
-    stamp = hlc.merge(1_800_000_000_000, hlc.ZERO)
-    monkeypatch.setattr(hlc, "merge", lambda *_: stamp)
-    monkeypatch.setattr(Stamps, "next", lambda _: stamp)
+    stamp = hlc.compute_next_hlc(1_800_000_000_000, hlc.ZERO_HLC)
+    monkeypatch.setattr(hlc, "compute_next_hlc", lambda *_: stamp)
+    monkeypatch.setattr(HlcGenerator, "next_hlc", lambda _: stamp)
     monkeypatch.setattr("uuid.uuid4", lambda: "b0573c19-26ef-4542-b142-6f462fceb44d")
     monkeypatch.setattr(Requests, "numbers", count())
 

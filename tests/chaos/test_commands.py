@@ -7,13 +7,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster.chaos.command_faults import CommandFaults, FaultCommands, read_commands, undo_all
-from cluster.chaos.faults import Aborted, Teller
-from cluster.chaos.leftovers import Command, Record, recorded_cluster
-from cluster.chaos.nodes import Nodes
-from cluster.chaos.plan import BadPlan, Do, Step, To, read
-from cluster.chaos.remote import nodes_of
-from cluster.cli.inspect import Survey
+from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands, run_undo_commands
+from cluster.chaos.faults import ProgressPrinter, RunAborted
+from cluster.chaos.leftovers import LeftoversFile, NodeShellCommand, find_recorded_cluster_id
+from cluster.chaos.nodes import ObservedCluster
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, InvalidChaosPlan, read_chaos_plan
+from cluster.chaos.remote import build_cluster_from_surveys
+from cluster.cli.inspect import ClusterSurvey
 from tests.helpers.terminal import swoosh
 
 URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
@@ -24,16 +24,16 @@ EXAMPLES = sorted((Path(__file__).parents[2] / "deploy" / "chaos").glob("*.toml"
 def record(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
-    with closing(Record("atlas", list(URLS.values()))) as made:
+    with closing(LeftoversFile("atlas", list(URLS.values()))) as made:
         yield made
 
 
-async def kill(record, commands, to=To.LEADER):
-    cluster = Nodes("atlas", URLS)
-    cluster.ready, cluster.up = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
-    cluster.survey = AsyncMock(return_value=Survey({name: {} for name in URLS}, {}))
-    faults = CommandFaults(cluster, {Do.KILL: commands}, record, 0)
-    await faults.once(Step(do=Do.KILL, to=to, hold=0))
+async def kill(record, commands, to=FaultTarget.LEADER):
+    cluster = ObservedCluster("atlas", URLS)
+    cluster.wait_until_ready, cluster.wait_until_up = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
+    cluster.survey = AsyncMock(return_value=ClusterSurvey({name: {} for name in URLS}, {}))
+    faults = CommandFaultInjector(cluster, {FaultKind.KILL: commands}, record, 0)
+    await faults.run_step_once(FaultStep(do=FaultKind.KILL, to=to, hold=0))
     return faults.faults
 
 
@@ -47,20 +47,20 @@ async def test_the_undo_is_on_disk_before_the_fault_begins(record, tmp_path):
 
 @pytest.mark.parametrize(("cause", "words"), [("echo denied; false; true", "code 1: denied"), ("sleep 99", "unknown")])
 async def test_a_command_that_fails_or_hangs_is_undone_too(record, tmp_path, cause, words):
-    with pytest.raises(Aborted, match=rf"{words}\nIts undo has succeeded. Correct `cause` under \[kill\]"):
+    with pytest.raises(RunAborted, match=rf"{words}\nIts undo has succeeded. Correct `cause` under \[kill\]"):
         await kill(record, FaultCommands(cause, "touch undone", timeout=3))
     assert (tmp_path / "undone").exists()
 
 
 async def test_an_undo_that_fails_does_not_hide_that_its_cause_has_failed(record):
-    with pytest.raises(Aborted, match=r"(?s)exit code 7.*exit code 8.*may still last"):
+    with pytest.raises(RunAborted, match=r"(?s)exit code 7.*exit code 8.*may still last"):
         await kill(record, FaultCommands("exit 7", "exit 8"))
 
 
 def test_a_repair_that_does_not_name_the_cluster_says_what_is_left_there(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    with closing(Record("atlas", [URLS["b"]])) as running:
-        running.left.undo.append(Command("b", "true", "/", {}, 1))
+    with closing(LeftoversFile("atlas", [URLS["b"]])) as running:
+        running.left.undo.append(NodeShellCommand("b", "true", "/", {}, 1))
         running.store()
         assert swoosh("chaos", "--repair").exit_code == 0, "a run that still runs will undo it"
     done = swoosh("chaos", "--repair")
@@ -71,20 +71,20 @@ def test_a_repair_that_does_not_name_the_cluster_says_what_is_left_there(tmp_pat
 def test_a_run_goes_on_if_nobody_reads_its_output():
     closed = Mock(write=Mock(side_effect=BrokenPipeError))
     with redirect_stdout(closed), redirect_stderr(closed):
-        Teller().tell("kill node-1")
-        Teller().warn("the run was interrupted")
+        ProgressPrinter().print_progress("kill node-1")
+        ProgressPrinter().warn("the run was interrupted")
     assert closed.write.call_count == 2
 
 
 async def test_an_undo_that_fails_stays_for_the_next_run_and_keeps_no_other_from_running(record, tmp_path):
-    with pytest.raises(Aborted, match="--repair"):
-        await kill(record, FaultCommands("true", 'test "$CHAOS_NODE" != b -o -e fixed'), To.ALL)
-    assert [each.node for each in record.left.undo] == ["b"] and recorded_cluster([URLS["c"]]) == "atlas"
-    with pytest.raises(Aborted, match="is running"):
-        Record("atlas", [])
+    with pytest.raises(RunAborted, match="--repair"):
+        await kill(record, FaultCommands("true", 'test "$CHAOS_NODE" != b -o -e fixed'), FaultTarget.ALL)
+    assert [each.node for each in record.left.undo] == ["b"] and find_recorded_cluster_id([URLS["c"]]) == "atlas"
+    with pytest.raises(RunAborted, match="is running"):
+        LeftoversFile("atlas", [])
     (tmp_path / "fixed").touch()
-    await undo_all(record)
-    assert recorded_cluster([URLS["c"]]) is None
+    await run_undo_commands(record)
+    assert find_recorded_cluster_id([URLS["c"]]) is None
 
 
 @pytest.mark.parametrize(
@@ -98,25 +98,27 @@ async def test_an_undo_that_fails_stays_for_the_next_run_and_keeps_no_other_from
 )
 def test_a_wrong_file_of_commands_says_what_is_wrong(tmp_path, text, words):
     (tmp_path / "mine.toml").write_text(text)
-    with pytest.raises(Aborted, match=words):
-        read_commands(tmp_path / "mine.toml")
+    with pytest.raises(RunAborted, match=words):
+        read_fault_commands(tmp_path / "mine.toml")
 
 
 def test_a_plan_cannot_contain_a_command(tmp_path):
     (tmp_path / "plan.yaml").write_text("steps: [{do: kill, cause: reboot}]")
-    with pytest.raises(BadPlan, match="unknown field `cause`"):
-        read(tmp_path / "plan.yaml")
+    with pytest.raises(InvalidChaosPlan, match="unknown field `cause`"):
+        read_chaos_plan(tmp_path / "plan.yaml")
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
 def test_the_examples_are_valid_shell(example):
-    for commands in read_commands(example).values():
+    for commands in read_fault_commands(example).values():
         subprocess.run(["sh", "-nc", f"{commands.cause}\n{commands.undo}"], check=True)
 
 
 def answer(node, members="abc", cluster="atlas", missing=()):
     peers = [{"id": each} for each in members if each != node]
-    return Survey({node: {"node": node, "cluster_id": cluster, "missing": missing, "consensus": {"peers": peers}}}, {})
+    return ClusterSurvey(
+        {node: {"node": node, "cluster_id": cluster, "missing": missing, "consensus": {"peers": peers}}}, {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -127,9 +129,9 @@ def answer(node, members="abc", cluster="atlas", missing=()):
         ([answer("a", "a")], "one node"),
         ([answer("a"), answer("b"), answer("c", cluster="other")], "different clusters"),
         ([answer("a"), answer("b"), answer("c", missing=["leader"])], "c is not ready"),
-        ([answer("a"), answer("b"), Survey({}, {"c": "cannot connect"})], "cannot connect"),
+        ([answer("a"), answer("b"), ClusterSurvey({}, {"c": "cannot connect"})], "cannot connect"),
     ],
 )
 def test_only_a_whole_and_ready_cluster_is_tested(answers, words):
-    with pytest.raises(Aborted, match=words):
-        nodes_of(dict(enumerate(answers)), None)
+    with pytest.raises(RunAborted, match=words):
+        build_cluster_from_surveys(dict(enumerate(answers)), None)

@@ -25,16 +25,16 @@ from msgspec.structs import replace
 from chaos.live import faults, nemesis, plans
 from chaos.live.disk import flip, keep, put_back, tidy, wipe
 from cluster.chaos import local_faults, plan, report, result
-from cluster.chaos.checker.agreement import Findings, Kind, Violation
-from cluster.chaos.checker.history import Attempt, Event, Verdict
-from cluster.chaos.checker.recording import Journal
-from cluster.chaos.faults import Fault
+from cluster.chaos.checker.agreement import ConsistencyFindings, Violation, ViolationKind
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict
+from cluster.chaos.checker.recording import HistoryJournal
+from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import BadPlan, Do, File, Minimum, Step, To
-from cluster.chaos.programs import Unfit
-from cluster.chaos.proxies import Proxies
-from cluster.chaos.result import Result, Sample
-from cluster.chaos.traffic import told
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, InvalidChaosPlan, MinimumTraffic, StoreFileKind
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.proxies import LinkProxies
+from cluster.chaos.result import ChaosResult, RoleSample
+from cluster.chaos.traffic import extract_history_fields
 from cluster.storage.snapshot_install import CURRENT_NAME
 from swoosh.client import Accepted, Refused, Unknown
 from swoosh.outcome import Code
@@ -55,9 +55,9 @@ def test_every_plan_is_valid(name: str) -> None:
 
 def test_every_kind_of_fault_is_caused_by_a_plan_or_for_the_manual() -> None:
     steps = [*chain.from_iterable(plans.load(name).steps for name in plans.names()), *(row.step for row in faults.ROWS)]
-    assert {step.do for step in steps} == set(Do)
-    assert {step.file for step in steps if step.do is Do.FLIP} == set(File)
-    assert all(hasattr(nemesis.Nemesis, f"_{do.name.lower()}") for do in Do)
+    assert {step.do for step in steps} == set(FaultKind)
+    assert {step.file for step in steps if step.do is FaultKind.FLIP} == set(StoreFileKind)
+    assert all(hasattr(nemesis.Nemesis, f"_{do.name.lower()}") for do in FaultKind)
 
 
 WRONG = {
@@ -75,19 +75,19 @@ WRONG = {
 @pytest.mark.parametrize(("text", "said"), WRONG.values(), ids=WRONG)
 def test_an_invalid_plan_is_refused(tmp_path: Path, text: str, said: str) -> None:
     (tmp_path / "wrong.yaml").write_text(text)
-    with pytest.raises(BadPlan, match=said):
+    with pytest.raises(InvalidChaosPlan, match=said):
         plans.load("wrong", tmp_path)
 
 
 def test_a_missing_plan_gives_an_error_with_all_names() -> None:
-    with pytest.raises(BadPlan, match="kill-leader"):
+    with pytest.raises(InvalidChaosPlan, match="kill-leader"):
         plans.load("kill-laeder")
 
 
 def test_a_step_is_read_from_its_written_form(tmp_path: Path) -> None:
     (tmp_path / "one.yaml").write_text("why: x.\nsteps: [{do: pause, to: in turn, for: 2.5}]")
     [step] = plans.load("one", tmp_path).steps
-    assert (step.do, step.to, step.hold) == (Do.PAUSE, To.IN_TURN, 2.5)
+    assert (step.do, step.to, step.hold) == (FaultKind.PAUSE, FaultTarget.IN_TURN, 2.5)
 
 
 # --- grudges ----------------------------------------------------------------------------------------------------------
@@ -95,29 +95,29 @@ def test_a_step_is_read_from_its_written_form(tmp_path: Path) -> None:
 FIVE = [f"node-{number}" for number in range(1, 6)]
 
 
-def grudge(do: Do, nodes: list[str]) -> set[tuple[str, str]]:
-    return set(local_faults.grudge(do, nodes[:1], nodes, random.Random(1)))
+def grudge(do: FaultKind, nodes: list[str]) -> set[tuple[str, str]]:
+    return set(local_faults.choose_links_to_cut(do, nodes[:1], nodes, random.Random(1)))
 
 
 def test_each_fault_cuts_the_right_links() -> None:
     three = FIVE[:3]
     out = {("node-1", "node-2"), ("node-1", "node-3")}
     back = {(b, a) for a, b in out}
-    assert grudge(Do.MUTE, three) == out
-    assert grudge(Do.DEAFEN, three) == back
-    assert grudge(Do.ISOLATE, three) == out | back == grudge(Do.HALVE, three)
-    assert grudge(Do.BRIDGE, three) == {("node-2", "node-3"), ("node-3", "node-2")}
+    assert grudge(FaultKind.MUTE, three) == out
+    assert grudge(FaultKind.DEAFEN, three) == back
+    assert grudge(FaultKind.ISOLATE, three) == out | back == grudge(FaultKind.HALVE, three)
+    assert grudge(FaultKind.BRIDGE, three) == {("node-2", "node-3"), ("node-3", "node-2")}
 
 
 def test_a_partition_of_five_nodes_puts_the_target_in_the_minority() -> None:
-    cut = grudge(Do.HALVE, FIVE)
+    cut = grudge(FaultKind.HALVE, FIVE)
     fewer = {"node-1"} | {node for node in FIVE if ("node-1", node) not in cut}
     assert len(fewer) == 2
     assert cut == {(a, b) for a in FIVE for b in FIVE if (a in fewer) != (b in fewer)}
 
 
 def test_the_middle_node_of_a_bridge_is_connected_to_all_others() -> None:
-    cut = grudge(Do.BRIDGE, FIVE)
+    cut = grudge(FaultKind.BRIDGE, FIVE)
     assert len(cut) == 2 * 2 * 2
     assert not any("node-1" in link for link in cut)
 
@@ -128,7 +128,7 @@ Dial = Callable[[str, str], Awaitable[tuple[asyncio.StreamReader, asyncio.Stream
 
 
 @pytest.fixture
-async def proxied(tmp_path: Path) -> AsyncIterator[tuple[Proxies, Dial]]:
+async def proxied(tmp_path: Path) -> AsyncIterator[tuple[LinkProxies, Dial]]:
     """Three nodes that answer each line with their name, and how each would reach another."""
     servers, hung = [], list[asyncio.StreamWriter]()
     document = {"cluster_id": "swoosh-x", "nodes": list[dict[str, str]]()}
@@ -150,7 +150,7 @@ async def proxied(tmp_path: Path) -> AsyncIterator[tuple[Proxies, Dial]]:
         members = "".join(f'{name} = "{address}"\n' for name, address in addresses.items())
         (tmp_path / node / "swoosh.toml").write_text(f"[members]\n{members}")
     (tmp_path / "cluster.json").write_text(json.dumps(document))
-    proxies = Proxies()
+    proxies = LinkProxies()
     proxies.attach(LiveCluster(tmp_path))
     await proxies.open()
 
@@ -172,7 +172,7 @@ async def proxied(tmp_path: Path) -> AsyncIterator[tuple[Proxies, Dial]]:
 
 @pytest.mark.parametrize("turns", range(8))
 async def test_closed_proxies_leave_no_connection_open(
-    proxied: tuple[Proxies, Dial], tmp_path: Path, turns: int
+    proxied: tuple[LinkProxies, Dial], tmp_path: Path, turns: int
 ) -> None:
     """Not even one that arrives while they close."""
     proxies, _ = proxied
@@ -187,7 +187,7 @@ async def test_closed_proxies_leave_no_connection_open(
 
 
 async def test_a_cut_proxy_holds_data_until_the_link_is_restored(
-    proxied: tuple[Proxies, Dial],
+    proxied: tuple[LinkProxies, Dial],
 ) -> None:
     proxies, dial = proxied
     reader, writer = await dial("node-1", "node-2")
@@ -202,7 +202,7 @@ async def test_a_cut_proxy_holds_data_until_the_link_is_restored(
     assert await late == b"node-2 heard two\n"
 
 
-async def test_a_cut_affects_one_direction_only(proxied: tuple[Proxies, Dial]) -> None:
+async def test_a_cut_affects_one_direction_only(proxied: tuple[LinkProxies, Dial]) -> None:
     """Node 2 hears node 1 and cannot answer it, on the connection of either; node 3 is not concerned."""
     proxies, dial = proxied
     proxies.cut("node-2", "node-1")
@@ -219,7 +219,7 @@ async def test_a_cut_affects_one_direction_only(proxied: tuple[Proxies, Dial]) -
     assert await asyncio.gather(*waiting) == [b"node-2 heard hello\n", b"node-1 heard hello\n"]
 
 
-async def test_a_slow_node_is_slow_to_send(proxied: tuple[Proxies, Dial]) -> None:
+async def test_a_slow_node_is_slow_to_send(proxied: tuple[LinkProxies, Dial]) -> None:
     proxies, dial = proxied
     proxies.slow("node-1", 1_000_000, 100)
     reader, writer = await dial("node-1", "node-2")
@@ -245,21 +245,21 @@ def home(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("file", "code", "exits", "is_replaced"),
     [
-        (File.SST, 71, {"node-2": "DAMAGED"}, True),
-        (File.SST, None, {}, True),
-        (File.WAL, 71, {"node-2": "DAMAGED"}, True),
-        (File.WAL, None, {}, False),
+        (StoreFileKind.SST, 71, {"node-2": "DAMAGED"}, True),
+        (StoreFileKind.SST, None, {}, True),
+        (StoreFileKind.WAL, 71, {"node-2": "DAMAGED"}, True),
+        (StoreFileKind.WAL, None, {}, False),
     ],
 )
 async def test_a_node_may_serve_before_it_finds_its_damage(
-    monkeypatch: pytest.MonkeyPatch, file: File, code: int | None, exits: dict[str, str], is_replaced: bool
+    monkeypatch: pytest.MonkeyPatch, file: StoreFileKind, code: int | None, exits: dict[str, str], is_replaced: bool
 ) -> None:
     monkeypatch.setattr("chaos.live.disk.flip", Mock())
     cluster = Mock(nodes=NODES, running=NODES[:2], ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock())
     cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
     cluster.exit_code.return_value = None
     breaker = nemesis.Nemesis(cluster, Mock())
-    fault = await breaker.cause(Step(do=Do.FLIP, to=To.FOLLOWER, file=file))
+    fault = await breaker.cause(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))
     cluster.exit_code.return_value, cluster.ended = code, AsyncMock(return_value=code)
     await breaker.end(fault)
     assert (fault.exits, fault.wrong) == (exits, "")
@@ -280,22 +280,22 @@ async def test_a_node_with_few_files_cannot_reuse_a_descriptor_that_it_has_close
     node = await asyncio.create_subprocess_exec(sys.executable, "-c", OPENS_AGAIN, stdin=pipe, stdout=pipe, stderr=pipe)
     assert node.stdout and await node.stdout.readline()
     cluster = Mock(nodes=NODES, running=NODES, ready=AsyncMock(return_value="node-1"), pid=lambda _: node.pid)
-    await nemesis.Nemesis(cluster, Mock()).cause(Step(do=Do.FEW_FILES, to=To.LEADER))
+    await nemesis.Nemesis(cluster, Mock()).cause(FaultStep(do=FaultKind.FEW_FILES, to=FaultTarget.LEADER))
     _, said = await node.communicate(b"\n")
     assert b"Too many open files" in said
 
 
 def test_one_bit_of_what_was_written_flips(home: Path) -> None:
     before = (home / "store" / "000004.log").read_bytes()
-    said = flip(home, File.WAL, random.Random(1))
+    said = flip(home, StoreFileKind.WAL, random.Random(1))
     after = (home / "store" / "000004.log").read_bytes()
     changes = [a ^ b for a, b in zip(before, after, strict=True)]
     [changed] = [change for change in changes if change]
     assert changed.bit_count() == 1
     assert changes.index(changed) < 100, "not in the zeros behind the end"
     assert "000004.log" in said
-    with pytest.raises(Unfit, match="no sst file"):
-        flip(home, File.SST, random.Random(1))
+    with pytest.raises(UnsupportedOnMachine, match="no sst file"):
+        flip(home, StoreFileKind.SST, random.Random(1))
 
 
 def test_an_old_copy_comes_back_whole(home: Path, tmp_path: Path) -> None:
@@ -303,7 +303,7 @@ def test_an_old_copy_comes_back_whole(home: Path, tmp_path: Path) -> None:
     (home / "store").rename(home / "store-2")  # as after a snapshot was installed
     (home / CURRENT_NAME).write_text("store-2")
     (home / "store-2" / "000004.log").write_bytes(b"newer")
-    assert "000004.log" in flip(home, File.WAL, random.Random(1))
+    assert "000004.log" in flip(home, StoreFileKind.WAL, random.Random(1))
     put_back(home, tmp_path / "copy")
     assert sorted(path.name for path in home.iterdir()) == ["store", "witness"]
     assert (home / "store" / "000004.log").stat().st_size == 1100
@@ -324,7 +324,7 @@ def test_only_what_was_set_aside_is_tidied_away(tmp_path: Path) -> None:
 
 
 def test_the_history_is_on_disk_and_contains_the_results_of_the_sdk(tmp_path: Path) -> None:
-    journal = Journal(tmp_path / "history.jsonl")
+    journal = HistoryJournal(tmp_path / "history.jsonl")
     asked = ("p", "k", "CONTROL_PAUSED", "h", "node-1", 1.0, 2.0)
     for outcome in (
         Accepted("p", "CONTROL_PAUSED", 7, "hlc", "pre", "post", "dr", seq=3),
@@ -332,79 +332,88 @@ def test_the_history_is_on_disk_and_contains_the_results_of_the_sdk(tmp_path: Pa
         Refused(Code.NO_LEADER),
         Unknown("k", "no answer"),
     ):
-        journal.add(Attempt(*asked, **told(outcome), session="s"))
+        journal.add(Attempt(*asked, **extract_history_fields(outcome), session="s"))
     journal.close()
     assert journal.events == [
-        Attempt(*asked, Verdict.ACCEPTED, "", "pre", "post", 3, session="s"),
-        Attempt(*asked, Verdict.REFUSED, Code.STALE_STATE, head="head", session="s"),
-        Attempt(*asked, Verdict.NOT_ADMITTED, Code.NO_LEADER, session="s"),
-        Attempt(*asked, Verdict.UNKNOWN, session="s"),
+        Attempt(*asked, ProposalVerdict.ACCEPTED, "", "pre", "post", 3, session="s"),
+        Attempt(*asked, ProposalVerdict.REFUSED, Code.STALE_STATE, head="head", session="s"),
+        Attempt(*asked, ProposalVerdict.NOT_ADMITTED, Code.NO_LEADER, session="s"),
+        Attempt(*asked, ProposalVerdict.UNKNOWN, session="s"),
     ]
     lines = (tmp_path / "history.jsonl").read_bytes().splitlines()
-    assert [msgspec.json.decode(line, type=Event) for line in lines] == journal.events
-    assert len(result.unanswered(journal.events)) == 2
+    assert [msgspec.json.decode(line, type=HistoryEvent) for line in lines] == journal.events
+    assert len(result.list_unanswered_calls(journal.events)) == 2
 
 
 # --- verdicts ---------------------------------------------------------------------------------------------------------
 
 
 def acknowledged(start: float, end: float, node: str = "node-1") -> Attempt:
-    return Attempt("p", f"k{start}", "T", "h", node, start, end, Verdict.ACCEPTED)
+    return Attempt("p", f"k{start}", "T", "h", node, start, end, ProposalVerdict.ACCEPTED)
 
 
 def test_proposals_sent_before_a_fault_do_not_count_as_recovery() -> None:
     attempts = [acknowledged(9.0, 10.5), acknowledged(10.2, 12.0), acknowledged(10.4, 11.5)]
-    assert result.next_acknowledged(attempts, 10.0) == 1.5
-    assert result.next_acknowledged(attempts, 11.0) is None
+    assert result.measure_acknowledgement_gap(attempts, 10.0) == 1.5
+    assert result.measure_acknowledgement_gap(attempts, 11.0) is None
 
 
-KILLED = Fault(Do.KILL, ["node-1"], 10.0, 12.0)
+KILLED = InjectedFault(FaultKind.KILL, ["node-1"], 10.0, 12.0)
 PLENTY = [acknowledged(at / 10, at / 10 + 0.05, NODES[at % 3]) for at in range(200)]
-ENOUGH = Minimum(per_second=5, acknowledged=100, unknown=0, reads=0)
+ENOUGH = MinimumTraffic(per_second=5, acknowledged=100, unknown=0, reads=0)
 
 
 def test_a_run_with_too_little_in_it_is_invalid() -> None:
-    assert result.shortfalls(PLENTY, [KILLED], ENOUGH, 0.0) == []
+    assert result.list_invalidity_reasons(PLENTY, [KILLED], ENOUGH, 0.0) == []
     reasons = {
-        "before the first fault": result.shortfalls(PLENTY, [KILLED], replace(ENOUGH, per_second=20), 0.0),
-        "acknowledged": result.shortfalls(PLENTY, [KILLED], replace(ENOUGH, acknowledged=500), 0.0),
-        "unknown": result.shortfalls(PLENTY, [KILLED], replace(ENOUGH, unknown=1), 0.0),
-        "reads": result.shortfalls(PLENTY, [KILLED], replace(ENOUGH, reads=1), 0.0),
-        "nodes": result.shortfalls([replace(each, node="node-1") for each in PLENTY], [KILLED], ENOUGH, 0.0),
-        "no fault": result.shortfalls(PLENTY, [], ENOUGH, 0.0),
-        "effects of kill: 2, at least 3": result.shortfalls(PLENTY, [KILLED] * 2, replace(ENOUGH, effects=3), 0.0),
-        "effects of kill: 0": result.shortfalls(PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0),
+        "before the first fault": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, per_second=20), 0.0),
+        "acknowledged": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, acknowledged=500), 0.0),
+        "unknown": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, unknown=1), 0.0),
+        "reads": result.list_invalidity_reasons(PLENTY, [KILLED], replace(ENOUGH, reads=1), 0.0),
+        "nodes": result.list_invalidity_reasons(
+            [replace(each, node="node-1") for each in PLENTY], [KILLED], ENOUGH, 0.0
+        ),
+        "no fault": result.list_invalidity_reasons(PLENTY, [], ENOUGH, 0.0),
+        "effects of kill: 2, at least 3": result.list_invalidity_reasons(
+            PLENTY, [KILLED] * 2, replace(ENOUGH, effects=3), 0.0
+        ),
+        "effects of kill: 0": result.list_invalidity_reasons(PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0),
     }
     for said, [reason] in reasons.items():
         assert said in reason
 
 
 def test_records_nodes_and_a_late_recovery_can_break_promises() -> None:
-    fine = Findings([], Counter())
-    assert result.violations(fine, [KILLED], 1.0, 10.0) == []
-    lost = Findings([Violation(Kind.LOST, "p", "k at seq 1")], Counter())
-    [said] = result.violations(lost, [KILLED], 1.0, 10.0)
+    fine = ConsistencyFindings([], Counter())
+    assert result.list_violations(fine, [KILLED], 1.0, 10.0) == []
+    lost = ConsistencyFindings([Violation(ViolationKind.LOST, "p", "k at seq 1")], Counter())
+    [said] = result.list_violations(lost, [KILLED], 1.0, 10.0)
     assert said == "p: acknowledged and lost: k at seq 1"
-    [said] = result.violations(fine, [replace(KILLED, wrong="node-1 went on serving")], 1.0, 10.0)
+    [said] = result.list_violations(fine, [replace(KILLED, wrong="node-1 went on serving")], 1.0, 10.0)
     assert "went on" in said
-    assert "took 11.0 s" in result.violations(fine, [KILLED], 11.0, 10.0)[0]
-    assert "nothing" in result.violations(fine, [KILLED], None, 10.0)[0]
+    assert "took 11.0 s" in result.list_violations(fine, [KILLED], 11.0, 10.0)[0]
+    assert "nothing" in result.list_violations(fine, [KILLED], None, 10.0)[0]
 
 
 def test_percentiles_are_values_that_occurred() -> None:
-    assert result.percentiles([]) == {}
-    assert result.percentiles([float(number) for number in range(1, 101)]) == {50: 50.0, 90: 90.0, 99: 99.0, 100: 100.0}
+    assert result.compute_percentiles([]) == {}
+    assert result.compute_percentiles([float(number) for number in range(1, 101)]) == {
+        50: 50.0,
+        90: 90.0,
+        99: 99.0,
+        100: 100.0,
+    }
 
 
 # --- the page ---------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
-def run() -> Result:
-    leads = [Sample(at / 2, dict(zip(NODES, roles, strict=True)), 3 + at // 20) for at, roles in enumerate(
+def run() -> ChaosResult:
+    leads = [RoleSample(at / 2, dict(zip(NODES, roles, strict=True)), 3 + at // 20) for at, roles in enumerate(
         [("leader", "follower", "follower")] * 20 + [("silent", "follower", "leader")] * 20
     )]  # fmt: skip
-    return Result(
+    return ChaosResult(
         plan=plan.Plan(name="kill-leader", why="Nothing <is> lost.", steps=()),
         seed=7,
         date="2026-11-21 14:00 UTC",
@@ -428,45 +437,47 @@ def run() -> Result:
     )
 
 
-def test_the_report_is_a_single_complete_page(run: Result) -> None:
-    page = report.page(run)
+def test_the_report_is_a_single_complete_page(run: ChaosResult) -> None:
+    page = report.render_html_report(run)
     for said in ("held", "Nothing &lt;is&gt; lost.", run.command, "skipped: fill", "DISK", "0.40 s"):
         assert said in page
     assert "src=" not in page and "href=" not in page and "<script" not in page
     empty = replace(run, faults=[], samples=[], gaps=[], steps=[], recovery=None)
-    assert "never" in report.page(empty)
+    assert "never" in report.render_html_report(empty)
 
 
-def test_the_report_keeps_what_callers_were_told_apart_from_what_was_checked(run: Result) -> None:
-    told, checked = report.page(replace(run, told={"unknown": 133}, counts={"unknown": 60})).split("What was checked")
+def test_the_report_keeps_what_callers_were_told_apart_from_what_was_checked(run: ChaosResult) -> None:
+    told, checked = report.render_html_report(replace(run, told={"unknown": 133}, counts={"unknown": 60})).split(
+        "What was checked"
+    )
     assert "unknown<td class=n>133" in told and "unknown<td class=n>60" in checked
 
 
-def test_the_picture_has_a_lane_for_each_node_a_bar_for_each_fault_and_a_mark_for_each_leader(run: Result) -> None:
-    drawn = report.timeline(run)
+def test_the_picture_has_a_lane_for_each_node_a_bar_for_each_fault_and_a_mark_for_each_leader(run: ChaosResult) -> None:
+    drawn = report.render_timeline(run)
     picture = xml.dom.minidom.parseString(drawn[: drawn.index("</svg>") + len("</svg>")])
     titles = [title.firstChild.data for title in picture.getElementsByTagName("title")]  # type: ignore[union-attr]
     assert sorted(titles) == ["follower", "follower", "kill  DISK", "leader", "leader", "silent"]
     texts = [text.firstChild.data for text in picture.getElementsByTagName("text")]  # type: ignore[union-attr]
     assert [node for node in NODES if node in texts] == list(NODES) and texts.count("▼") == 1
-    resumed = Sample(20.0, dict(zip(NODES, ("leader", "follower", "leader"), strict=True)), 4)
-    assert report.timeline(replace(run, samples=[*run.samples, resumed])).count("▼") == drawn.count("▼")
+    resumed = RoleSample(20.0, dict(zip(NODES, ("leader", "follower", "leader"), strict=True)), 4)
+    assert report.render_timeline(replace(run, samples=[*run.samples, resumed])).count("▼") == drawn.count("▼")
 
 
 @pytest.mark.parametrize(("hours", "last"), [(0.01, "30 s"), (2, "110 min"), (10, "9 h"), (72, "65 h")])
-def test_the_picture_of_a_long_run_stays_readable(run: Result, hours: float, last: str) -> None:
+def test_the_picture_of_a_long_run_stays_readable(run: ChaosResult, hours: float, last: str) -> None:
     long = replace(run, ended=hours * 3600, faults=[KILLED] * 300)
-    marks = list(report.axis(long, 100))
-    assert 5 < len(marks) <= report.MARKS_MAX and f">{last}<" in marks[-1]
-    assert "kill</text>" in report.timeline(run) and "kill</text>" not in report.timeline(long)
+    marks = list(report.render_time_axis(long, 100))
+    assert 5 < len(marks) <= report.MAX_AXIS_TICKS and f">{last}<" in marks[-1]
+    assert "kill</text>" in report.render_timeline(run) and "kill</text>" not in report.render_timeline(long)
 
 
-def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: Result) -> None:
+def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: ChaosResult) -> None:
     thin, wrong = ["reads: 0, at least 20 are needed"], ["p: acknowledged and lost: k"]
     runs = [run, replace(run, thin=thin), replace(run, thin=thin, wrong=wrong)]
-    assert [int(each.ending) for each in runs] == [0, 3, 1]
-    assert "proves nothing" in report.page(runs[1]) and wrong[0] in report.page(runs[2])
-    line = json.loads(json.dumps(run.summary()))
+    assert [int(each.verdict) for each in runs] == [0, 3, 1]
+    assert "proves nothing" in report.render_html_report(runs[1]) and wrong[0] in report.render_html_report(runs[2])
+    line = json.loads(json.dumps(run.build_summary()))
     assert (line["verdict"], line["ops_per_s"], line["gap_s"]["p50"], line["latency_ms"]["p99"]) == (
         "held",
         10,

@@ -13,10 +13,10 @@ def test_no_two_base_ports_lead_to_the_same_port():
 
 
 def test_ports_stay_reserved_while_nothing_listens_on_them(monkeypatch):
-    monkeypatch.setattr(programs, "BASE_PORTS", [programs.free_base_port(3)])
-    with pytest.raises(programs.Trouble, match="no free ports"):
-        programs.free_base_port(3)
+    monkeypatch.setattr(programs, "BASE_PORTS", [programs.find_free_base_port(3)])
+    with pytest.raises(programs.ExpectationFailed, match="no free ports"):
+        programs.find_free_base_port(3)
 
 
 def test_a_long_run_does_not_use_up_the_ports():
-    assert all(programs.free_base_port(1) for _ in range(len(programs.BASE_PORTS) + 1))
+    assert all(programs.find_free_base_port(1) for _ in range(len(programs.BASE_PORTS) + 1))

@@ -23,19 +23,19 @@ from chaos.live import disk, servers, usage
 from chaos.live.nemesis import Nemesis
 from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
-from cluster.chaos.checker.history import Attempt, Verdict
-from cluster.chaos.faults import Fault
+from cluster.chaos.checker.history import Attempt, ProposalVerdict
+from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
-from cluster.chaos.plan import Do, Minimum, Plan, Step, To
-from cluster.chaos.programs import LOOPBACK, Trouble, Unfit
-from cluster.chaos.result import Sample, elections_in
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, MinimumTraffic, Plan
+from cluster.chaos.programs import LOOPBACK, ExpectationFailed, UnsupportedOnMachine
+from cluster.chaos.result import RoleSample, list_election_times
 from cluster.runtime.exits import ExitCode
 
-KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
+KILL = InjectedFault(FaultKind.KILL, ["node-1"], 100.0, 105.0)
 
 
 def step(at: float, seconds: float = 0.05) -> Attempt:
-    return Attempt("p", f"k{at}", "CONTROL_PAUSED", "", "node-1", at - seconds, at, Verdict.ACCEPTED)
+    return Attempt("p", f"k{at}", "CONTROL_PAUSED", "", "node-1", at - seconds, at, ProposalVerdict.ACCEPTED)
 
 
 def history(*, without: range = range(0), slow: int = 0) -> list[Attempt]:
@@ -66,7 +66,7 @@ def test_each_promise_burns_when_it_is_broken(steps: list[Attempt], said: list[s
 
 
 def test_a_fault_that_ended_the_run_breaks_no_further_promise() -> None:
-    unended = Fault(Do.STOP, ["node-1"], 290.0)
+    unended = InjectedFault(FaultKind.STOP, ["node-1"], 290.0)
     assert list(promises.broken(history(without=range(20))[:-90], [unended], 20.0, 300.0)) == []
 
 
@@ -133,8 +133,8 @@ def test_a_calm_run_that_could_not_show_growth_proves_nothing() -> None:
 
 
 def test_silent_or_late_nodes_make_no_election() -> None:
-    samples = [Sample(at, {}, term) for at, term in enumerate([3, 3, 0, 3, 4, 3, 4])]
-    assert elections_in(samples) == [0, 4]
+    samples = [RoleSample(at, {}, term) for at, term in enumerate([3, 3, 0, 3, 4, 3, 4])]
+    assert list_election_times(samples) == [0, 4]
 
 
 def test_processor_time_for_a_step_is_told_across_restarts() -> None:
@@ -164,13 +164,18 @@ async def test_open_tables_are_counted_apart_from_other_files(tmp_path: Path) ->
 
 def test_the_deck_has_every_fault_of_the_plans() -> None:
     steps = acts.steps()
-    assert {step.do for step in steps} >= set(Do) - {Do.LOW_DISK, Do.REPLACE, Do.WRONG_CERTIFICATE, Do.TAKE_PORT}
+    assert {step.do for step in steps} >= set(FaultKind) - {
+        FaultKind.LOW_DISK,
+        FaultKind.REPLACE,
+        FaultKind.WRONG_CERTIFICATE,
+        FaultKind.TAKE_PORT,
+    }
     chance = random.Random(0)
     for step in steps * 20:
         other = acts.beside(step, chance)
         assert other is None or other.do is not step.do
-        if step.to in (To.ALL, To.MAJORITY):
-            assert other is None or other.do is not Do.KILL, "more than the group can bear"
+        if step.to in (FaultTarget.ALL, FaultTarget.MAJORITY):
+            assert other is None or other.do is not FaultKind.KILL, "more than the group can bear"
 
 
 @pytest.mark.parametrize(("hours", "times"), [(1, 1), (2, 3), (10, 15)])
@@ -198,14 +203,14 @@ async def test_a_short_soak_has_one_fault_of_each_kind_that_fits(tmp_path, monke
     plan = Plan(why="", steps=scenario.planned_steps(hours, random.Random(0)))
     told = Progress(hours, tmp_path / "log", io.StringIO())
     await scenario._deal(Mock(faults=[]), plan, random.Random(0), hours, told)
-    assert kinds <= len(plan.faults) <= kinds + len(acts.BESIDE)
-    assert plan.faults >= {step.do for step in acts.BESIDE}
-    assert Counter(call.args[1].do for call in carry_out.await_args_list) == dict.fromkeys(plan.faults, 1)
+    assert kinds <= len(plan.fault_kinds) <= kinds + len(acts.BESIDE)
+    assert plan.fault_kinds >= {step.do for step in acts.BESIDE}
+    assert Counter(call.args[1].do for call in carry_out.await_args_list) == dict.fromkeys(plan.fault_kinds, 1)
     assert {each.await_count for each in operators.values()} == {1}
 
 
 async def test_a_soak_does_not_start_without_the_release_that_was_named(tmp_path):
-    with pytest.raises(Unfit, match="no commit v0-missing; fetch it, or name another release"):
+    with pytest.raises(UnsupportedOnMachine, match="no commit v0-missing; fetch it, or name another release"):
         await scenario.conduct(1, 0, tmp_path, proxies=True, release="v0-missing")
 
 
@@ -213,17 +218,19 @@ async def test_a_soak_does_not_start_without_the_release_that_was_named(tmp_path
 async def test_a_fault_with_too_few_effects_is_repeated(
     monkeypatch: pytest.MonkeyPatch, effects: list[bool], tries: int
 ) -> None:
-    faults = [KILL, KILL, replace(KILL, effective=False), *[replace(KILL, do=Do.PAUSE)] * 3]
+    faults = [KILL, KILL, replace(KILL, effective=False), *[replace(KILL, do=FaultKind.PAUSE)] * 3]
     luck = iter(effects)
 
-    async def carry_out(nemesis: Mock, step: Step, other: None) -> None:
+    async def carry_out(nemesis: Mock, step: FaultStep, other: None) -> None:
         faults.append(replace(KILL, do=step.do, effective=next(luck)))
 
     monkeypatch.setattr(scenario, "carry_out", carry_out)
     monkeypatch.setattr(scenario, "REST_SECONDS_MIN", 0.0)
-    plan = Plan(why="", steps=(Step(do=Do.PAUSE), Step(do=Do.KILL)), minimum=Minimum(effects=3))
+    plan = Plan(
+        why="", steps=(FaultStep(do=FaultKind.PAUSE), FaultStep(do=FaultKind.KILL)), minimum=MinimumTraffic(effects=3)
+    )
     await scenario._make_up(Mock(faults=faults), plan, Mock())
-    assert [fault.do for fault in faults[6:]] == [Do.KILL] * tries
+    assert [fault.do for fault in faults[6:]] == [FaultKind.KILL] * tries
 
 
 @pytest.mark.parametrize(
@@ -258,7 +265,7 @@ async def test_a_record_that_the_sink_never_gets_is_named(monkeypatch: pytest.Mo
         await sink.stop()
 
     await deliver(("atlas", 1), ("atlas", 1), ("atlas", 3))
-    with pytest.raises(Trouble, match="records never delivered: 2, the first is atlas/2"):
+    with pytest.raises(ExpectationFailed, match="records never delivered: 2, the first is atlas/2"):
         await sink.until_it_has(dump)
     await deliver(("lyra", 1), ("atlas", 2))
     await sink.until_it_has(dump)
@@ -279,10 +286,15 @@ async def test_a_soak_tells_in_one_line_how_it_goes_and_at_once_what_went_wrong(
     monkeypatch.setattr(progress, "LOOK_SECONDS", 0.001)
     screen, now = Screen(terminal=terminal), time.monotonic()
     told = Progress(2, tmp_path / "log", screen)
-    stuck = SimpleNamespace(faults=[Fault(Do.KILL, ["node-1"], now - 30, now - 20), Fault(Do.KILL, ["node-2"], now)])
+    stuck = SimpleNamespace(
+        faults=[
+            InjectedFault(FaultKind.KILL, ["node-1"], now - 30, now - 20),
+            InjectedFault(FaultKind.KILL, ["node-2"], now),
+        ]
+    )
     following = asyncio.create_task(told.follow(stuck, SimpleNamespace(events=[step(now - 25)])))  # type: ignore[arg-type]
     told.begin("kill (leader)")
-    told.tell("kill node-1")
+    told.print_progress("kill node-1")
     while "never" not in screen.getvalue():
         await asyncio.sleep(0.001)
     told.warn("node-1 ended with DISK\nand its log")
@@ -326,9 +338,9 @@ async def test_the_collector_skips_what_a_soak_keeps_and_its_own_pause_is_told(m
     assert told == ["the soak's own process stood still for 2.0 s"]
 
 
-@pytest.mark.parametrize("do", [Do.ROLL_BACK, Do.SWAP, Do.WIPE, Do.REPLACE])
+@pytest.mark.parametrize("do", [FaultKind.ROLL_BACK, FaultKind.SWAP, FaultKind.WIPE, FaultKind.REPLACE])
 async def test_callers_go_on_while_a_store_is_copied_or_deleted(
-    do: Do, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    do: FaultKind, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     threads = set()
     for work in ("keep", "put_back", "wipe"):
@@ -336,7 +348,7 @@ async def test_callers_go_on_while_a_store_is_copied_or_deleted(
     nodes = ["node-1", "node-2", "node-3"]
     cluster = Mock(LiveCluster, directory=tmp_path, nodes=nodes, running=nodes)
     cluster.ended.return_value = ExitCode.DISK
-    await Nemesis(cluster).once(Step(do=do, to=To.ANY, hold=0.0))
+    await Nemesis(cluster).run_step_once(FaultStep(do=do, to=FaultTarget.ANY, hold=0.0))
     assert threads and threading.current_thread() not in threads
 
 

@@ -10,16 +10,16 @@ from unittest.mock import AsyncMock
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.agents.actions.base import SECRET_REMOVED, NotAccepted, Sender
-from cluster.agents.actions.tasks import Dependents, Drop
+from cluster.agents.actions.base import SECRET_REDACTED_NOTICE, ActionNotAccepted, ActionSender
+from cluster.agents.actions.tasks import DependentsHandling, DropTaskAction
 from cluster.agents.home import Home, Membership
 from cluster.agents.issues.driver import IssueSync
-from cluster.agents.page.actions import ACTIONS
-from cluster.agents.page.address import token_of
-from cluster.agents.page.app import application
-from cluster.agents.page.context import Page
+from cluster.agents.page.actions import ACTIONS_BY_NAME
+from cluster.agents.page.address import load_or_create_token
+from cluster.agents.page.app import create_page_app
+from cluster.agents.page.context import PageContext
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.cli.choices import Choice
+from cluster.cli.choices import PromptChoice
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Key, Unknown
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -58,8 +58,10 @@ class Project:
             self.monkeypatch.setattr(f"cluster.cli.{module}.is_interactive", lambda: True)
 
     async def page(self, name, body):
-        app = application(Page(self.home, self.board, SystemClock(), pytest.fail))
-        async with TestClient(TestServer(app), headers={"Authorization": f"Bearer {token_of(self.home)}"}) as http:
+        app = create_page_app(PageContext(self.home, self.board, SystemClock(), pytest.fail))
+        async with TestClient(
+            TestServer(app), headers={"Authorization": f"Bearer {load_or_create_token(self.home)}"}
+        ) as http:
             answer = await http.post(f"/local/actions/{name}", json={"idem_key": "click", **body})
             assert answer.status == 200, await answer.text()
             return (await answer.json())["message"]
@@ -71,7 +73,7 @@ class Project:
 
     async def review(self, *keys):
         self.in_terminal()
-        self.monkeypatch.setattr("cluster.cli.review.edited", lambda draft: f"{TEXT}\n{draft}")
+        self.monkeypatch.setattr("cluster.cli.review.edit_in_git_editor", lambda draft: f"{TEXT}\n{draft}")
         return await self.command("review", keys=(*keys, "q"))
 
     async def issue(self, deed, *words):
@@ -125,7 +127,7 @@ CASES = [
         page=("add", {"title": TEXT, "text": TEXT}),
         command=("task", "add", TEXT, "--text", TEXT),
     ),
-    Case(lambda it: it.state.entries[NewGoal.of(KEPT).id].goal, page=("add-goal", {"text": TEXT})),
+    Case(lambda it: it.state.entries[NewGoal.from_text(KEPT).id].goal, page=("add-goal", {"text": TEXT})),
     Case(
         lambda it: (it.task.title, it.task.text) == (TASK, KEPT),
         page=("edit", {"task": TASK, "text": TEXT}),
@@ -240,7 +242,7 @@ WAYS = ("page", "command", "review", "issue")
 
 
 def test_every_action_of_the_page_has_a_case():
-    assert {case.page[0] for case in CASES} == set(ACTIONS) - {"judge-council"}  # see test_council_tasks.py
+    assert {case.page[0] for case in CASES} == set(ACTIONS_BY_NAME) - {"judge-council"}  # see test_council_tasks.py
 
 
 @pytest.mark.parametrize(
@@ -254,13 +256,13 @@ async def test_an_action_does_the_same_on_every_way(project, case, way):
     assert case.holds(project), told
     board = str(dict(project.state.entries.items()))
     assert A20.lower() not in board.lower()
-    assert way == "issue" or (SECRET_REMOVED in told) == ("[REDACTED]" in board)
+    assert way == "issue" or (SECRET_REDACTED_NOTICE in told) == ("[REDACTED]" in board)
 
 
 async def test_a_goal_from_the_terminal_loses_its_secret_too(project):
     await project.command("pause")  # so that the command does not wait for an agent
-    assert SECRET_REMOVED in (await typed("plan", TEXT)).stderr
-    assert list(project.state.entries) == [NewGoal.of(KEPT).id]
+    assert SECRET_REDACTED_NOTICE in (await typed("plan", TEXT)).stderr
+    assert list(project.state.entries) == [NewGoal.from_text(KEPT).id]
 
 
 async def test_review_does_not_retry_a_task_that_was_done_while_it_waited_for_a_key(project, monkeypatch):
@@ -268,14 +270,14 @@ async def test_review_does_not_retry_a_task_that_was_done_while_it_waited_for_a_
     project.takes(STOPPED)
 
     def choose(subject, *choices):
-        if Choice.RETRY not in choices:
-            return Choice.SKIP
+        if PromptChoice.RETRY not in choices:
+            return PromptChoice.SKIP
         project.takes(
             (("operator", "TASK_REOPENED", {"task": TASK, "reason": "go"}), *agent("TASK_DONE", evidence=WORK))
         )
-        return Choice.RETRY
+        return PromptChoice.RETRY
 
-    monkeypatch.setattr("cluster.cli.review.choose", choose)
+    monkeypatch.setattr("cluster.cli.review.prompt_for_choice", choose)
     told = await project.review("a hint")
     assert project.task.state == "DONE" and "meanwhile" in told and f"Needs you:\n  {TASK}" in told
 
@@ -327,17 +329,17 @@ async def test_going_back_or_a_refusal_drops_nothing(chain):
 
 
 async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monkeypatch):
-    action, drop = Drop(TASK, dependents=Dependents.DROP), chain.board.drop
+    action, drop = DropTaskAction(TASK, dependents=DependentsHandling.DROP), chain.board.drop
 
     async def drop_once(*arguments):
         return Unknown("", "no answer") if "DROPPED" in states(chain) else await drop(*arguments)
 
-    with monkeypatch.context() as patch, pytest.raises(NotAccepted) as raised:
+    with monkeypatch.context() as patch, pytest.raises(ActionNotAccepted) as raised:
         patch.setattr(chain.board, "drop", drop_once)
-        await action.perform(Sender(chain.board, "click"))
+        await action.perform(ActionSender(chain.board, "click"))
     assert "already dropped: docs" in raised.value.progress and (await chain.board.read()).ready == ["free"]
     for _ in range(2):
-        await action.perform(Sender(chain.board, "click"))
+        await action.perform(ActionSender(chain.board, "click"))
     assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
 
 

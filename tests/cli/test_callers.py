@@ -15,10 +15,10 @@ from cluster.agents.git.command import git
 from cluster.agents.home import Membership, find_home
 from cluster.cli import main
 from cluster.cli.output import print_table
-from cluster.cli.submitting import submit
-from cluster.security.secret_files import Secret
+from cluster.cli.submitting import submit_proposal
+from cluster.security.secret_files import SecretString
 from swoosh.client import Client, Event, Key, Unknown
-from swoosh.client.transport import Reply
+from swoosh.client.transport import HttpReply
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.desk import KEYS
 from tests.helpers.terminal import swoosh, typed
@@ -41,7 +41,7 @@ READS = (
 @pytest.fixture
 def locked(operator: Operator) -> Operator:
     """A node whose reads need a token."""
-    operator.desk.config.read_tokens = (Secret(TOKEN),)
+    operator.desk.config.read_tokens = (SecretString(TOKEN),)
     return operator
 
 
@@ -133,7 +133,7 @@ class Silence:
     def __init__(self) -> None:
         self.asked = asyncio.Event()
 
-    async def request(self, *_: Any, **__: Any) -> Reply:
+    async def request(self, *_: Any, **__: Any) -> HttpReply:
         self.asked.set()
         await asyncio.Event().wait()
         raise AssertionError
@@ -144,7 +144,7 @@ class Silence:
 async def test_an_interrupted_proposal_is_unknown_and_has_a_key() -> None:
     silence = Silence()
     client = Client(["http://n1"], key=Key(KEYS["operator"].private), transport=silence)  # type: ignore[arg-type]
-    task = asyncio.ensure_future(submit(client, "CONTROL_PAUSED", project="atlas"))
+    task = asyncio.ensure_future(submit_proposal(client, "CONTROL_PAUSED", project="atlas"))
     await silence.asked.wait()
     task.cancel()
     outcome = await task

@@ -18,11 +18,11 @@ FIGURES = (Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md").read_
 @pytest.mark.parametrize(
     ("pattern", "planned"),
     [
-        (r"^\| own projects, 128 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_RATE),
-        (r"^\| one project, 32 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_PROJECT_RATE),
-        (r"^\| disk of a node \| .*?(\d+) KiB per transition", capacity.TRANSITION_KIB),
-        (r"^\| a record in the archive \| ([\d,]+) bytes", capacity.ARCHIVED_BYTES),
-        (r"^\| the row of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_BYTES),
+        (r"^\| own projects, 128 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_TRANSITIONS_PER_SECOND),
+        (r"^\| one project, 32 callers +\| SWOOSH +\| +([\d,]+) \|", capacity.MEASURED_PROJECT_TRANSITIONS_PER_SECOND),
+        (r"^\| disk of a node \| .*?(\d+) KiB per transition", capacity.TRANSITION_DISK_KIB),
+        (r"^\| a record in the archive \| ([\d,]+) bytes", capacity.ARCHIVED_TRANSITION_BYTES),
+        (r"^\| the row of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_DISK_BYTES),
         (r"^\| memory of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_MEMORY_BYTES),
     ],
 )
@@ -61,10 +61,10 @@ def test_a_retention_period_bounds_the_disk() -> None:
     millions = {name: gib * (1 << 30) / 1e6 for name, gib in month.items()}
     assert millions == pytest.approx(
         {
-            "disk_gib": (30 + 25 / 24) * capacity.TRANSITION_KIB * 1024,
-            "removed_tasks_disk_gib_per_year": capacity.REMOVED_TASK_BYTES,
+            "disk_gib": (30 + 25 / 24) * capacity.TRANSITION_DISK_KIB * 1024,
+            "removed_tasks_disk_gib_per_year": capacity.REMOVED_TASK_DISK_BYTES,
             "removed_tasks_memory_gib_per_year": capacity.REMOVED_TASK_MEMORY_BYTES,
-            "archive_gib_per_year": 365 * capacity.ARCHIVED_BYTES,
+            "archive_gib_per_year": 365 * capacity.ARCHIVED_TRANSITION_BYTES,
         },
         rel=1e-4,
     )

@@ -43,7 +43,7 @@ def test_a_renewed_certificate_fits_its_key_and_is_listed(cluster: Path) -> None
     renewed = swoosh("certs", "renew", home, "--authority", cluster, "--days", 21)
     assert renewed.exit_code == 0, renewed.output
     assert (home / "node.crt").read_bytes() != before
-    config.load(home / "swoosh.toml").credentials()
+    config.load_config(home / "swoosh.toml").load_peer_credentials()
     listed = swoosh("certs", "list", home, "-o", "json")
     assert listed.exit_code == 1, "one expires within 30 days"
     left = {Path(row["file"]).name: row["days_left"] for row in json.loads(listed.stdout)}
@@ -70,12 +70,12 @@ def test_a_write_protected_authority_renews_a_certificate_that_outlives_its_own(
     def protected(path: Path, *content: Any, **how: Any) -> None:
         if path.parent == directory:
             raise OSError(errno.EROFS, "Read-only file system")
-        keys.replace(path, *content, **how)
+        keys.replace_file_keeping_owner(path, *content, **how)
 
-    monkeypatch.setattr(certs, "replace", protected)
+    monkeypatch.setattr(certs, "replace_file_keeping_owner", protected)
     assert swoosh("certs", "renew", home, "--authority", directory, "--days", 20_000).exit_code == 0
-    config.load(home / "swoosh.toml").credentials()
-    assert certificates.expires_at(home / "ca.crt") > certificates.expires_at(directory / "ca.crt")
+    config.load_config(home / "swoosh.toml").load_peer_credentials()
+    assert certificates.read_expiry_time(home / "ca.crt") > certificates.read_expiry_time(directory / "ca.crt")
 
 
 def test_an_authority_at_its_end_is_renewed_with_the_first_node(tmp_path: Path) -> None:
@@ -83,11 +83,11 @@ def test_an_authority_at_its_end_is_renewed_with_the_first_node(tmp_path: Path) 
     directory, now = tmp_path / "c", datetime.now(UTC)
     assert swoosh("init", directory).exit_code == 0
     homes = [directory / f"node-{number}" for number in (1, 2)]
-    cluster_id = config.load(homes[0] / "swoosh.toml").cluster_id
+    cluster_id = config.load_config(homes[0] / "swoosh.toml").cluster_id
     held = KeyPair((directory / "ca.crt").read_bytes(), (directory / "ca.key").read_bytes())
     over = {"not_before": now - timedelta(days=3650), "not_after": now - timedelta(days=1)}
     for folder in (directory, *homes):
-        (folder / "ca.crt").write_bytes(certificates.prolonged(held, cluster_id, **over).certificate)
+        (folder / "ca.crt").write_bytes(certificates.extend_authority_validity(held, cluster_id, **over).certificate)
     (homes[0] / "tls").mkdir()
     for name in ("ca.crt", "node.crt", "node.key.age"):
         (homes[0] / name).rename(homes[0] / "tls" / name)
@@ -97,8 +97,10 @@ def test_an_authority_at_its_end_is_renewed_with_the_first_node(tmp_path: Path) 
         assert swoosh("certs", "list", home).exit_code == 1
         assert swoosh("certs", "renew", home, "--authority", directory).exit_code == 0
         assert swoosh("certs", "list", home).exit_code == 0
-    one, two = (config.load(home / "swoosh.toml").credentials() for home in homes)
-    handshake(tls.client_context(one, tls.RAFT_PROTOCOL), tls.server_context(two), f"node-2.{cluster_id}")
+    one, two = (config.load_config(home / "swoosh.toml").load_peer_credentials() for home in homes)
+    handshake(
+        tls.create_client_context(one, tls.RAFT_ALPN_PROTOCOL), tls.create_server_context(two), f"node-2.{cluster_id}"
+    )
 
 
 def test_the_example_names_a_directory_that_init_makes(cluster: Path) -> None:
@@ -113,7 +115,7 @@ def test_a_certificate_without_its_key_is_a_wrong_configuration(cluster: Path, t
     held = (home / "node.crt").read_bytes()
     (home / "node.crt").write_bytes((other / "node-1" / "node.crt").read_bytes())
     with pytest.raises(config.Misconfigured, match="does not belong to the key"):
-        config.load(home / "swoosh.toml").credentials()
+        config.load_config(home / "swoosh.toml").load_peer_credentials()
     (home / "node.crt").write_bytes(held)
 
 
@@ -137,11 +139,14 @@ def test_a_key_that_cannot_be_used_is_named(
 
 def test_a_node_s_keys_may_have_no_passphrase(cluster: Path, tmp_path: Path) -> None:
     home = Path(shutil.copytree(cluster, tmp_path / "copy")) / "node-1"
-    settings = config.load(home / "swoosh.toml", {})
+    settings = config.load_config(home / "swoosh.toml", {})
     key = ec.generate_private_key(ec.SECP256R1())
     pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"x"))
-    for name, read in ((config.TLS_KEY, settings.credentials), ("node.pem.age", settings.node_key)):
-        (home / name).write_bytes(secret_files.seal(pem, [settings.vault.recipient()]))
+    for name, read in (
+        (config.TLS_KEY_FILE_NAME, settings.load_peer_credentials),
+        ("node.pem.age", settings.load_node_key),
+    ):
+        (home / name).write_bytes(secret_files.encrypt_for_recipients(pem, [settings.vault.read_recipient()]))
         with pytest.raises(config.Misconfigured, match="has a passphrase; remove it with openssl pkey"):
             read()
 

@@ -6,9 +6,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from cluster.cli.errors import UNKNOWN_EXIT
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.config import packaged_chart
-from swoosh.drawing import picture, to_dot, to_mermaid, to_svg
+from swoosh.drawing import build_diagram, render_dot, render_mermaid, render_svg
 from tests.helpers.terminal import swoosh
 
 MACHINE = packaged_chart()
@@ -16,7 +16,7 @@ MACHINE = packaged_chart()
 
 def test_mermaid_and_dot_need_no_other_program(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    for form, text in (("mermaid", to_mermaid(MACHINE)), ("dot", to_dot(MACHINE))):
+    for form, text in (("mermaid", render_mermaid(MACHINE)), ("dot", render_dot(MACHINE))):
         done = swoosh("chart", "--format", form)
         assert (done.exit_code, done.stdout) == (0, text)
 
@@ -26,12 +26,12 @@ def test_without_graphviz_a_plainer_svg_is_drawn(monkeypatch: pytest.MonkeyPatch
     done = swoosh("chart")
     assert done.exit_code == 0 and "Graphviz" in done.stderr
     shown = "".join(ElementTree.fromstring(done.stdout).itertext())
-    drawn = [phase.name for box in picture(MACHINE).boxes for region in box.regions for phase in region.phases]
+    drawn = [phase.name for box in build_diagram(MACHINE).boxes for region in box.regions for phase in region.phases]
     assert len(drawn) > 20 and all(name in shown for name in drawn)
 
 
 def test_the_plain_drawing_marks_the_present_phase() -> None:
-    assert 'class="lit">▶ ELECT<' in to_svg(MACHINE, {"council": "ELECT"})
+    assert 'class="lit">▶ ELECT<' in render_svg(MACHINE, {"council": "ELECT"})
 
 
 @pytest.mark.skipif(shutil.which("dot") is None, reason="needs Graphviz")
@@ -44,6 +44,6 @@ def test_svg_is_written_to_a_file(tmp_path: Path) -> None:
 
 def test_a_live_picture_needs_a_cluster(unused_tcp_port: int) -> None:
     done = swoosh("chart", "--live", "--endpoint", f"http://127.0.0.1:{unused_tcp_port}")
-    assert done.exit_code == UNKNOWN_EXIT
+    assert done.exit_code == UNKNOWN_OUTCOME_EXIT_CODE
     assert done.stdout == ""
     assert "no answer" in done.stderr

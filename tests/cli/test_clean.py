@@ -9,7 +9,7 @@ import pytest
 from cluster.agents.checks import caches
 from cluster.agents.home import Membership, open_cached_clone
 from cluster.agents.local.cleaning import removal
-from cluster.agents.local.cleaning.items import Use
+from cluster.agents.local.cleaning.items import Removability
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.names import try_lock, try_lock_name
 from cluster.agents.workspace import location
@@ -36,7 +36,7 @@ UNMERGED = {"refs/swoosh/saved/parser/rejected", "refs/heads/swoosh/kept/parser/
 
 @pytest.fixture
 def user(tmp_path, monkeypatch):
-    monkeypatch.setattr(location, "TEMPORARY", ())
+    monkeypatch.setattr(location, "TEMPORARY_FOLDERS", ())
     made = User(tmp_path, monkeypatch)
     monkeypatch.chdir(made.home_folder)
     return made
@@ -125,9 +125,13 @@ async def test_while_up_runs_without_an_answer_no_task_counts_as_finished(user):
 async def test_a_task_that_is_taken_up_again_during_the_question_keeps_everything(user):
     user.sh(WORK)
     home, before = await user.home(), refs(user)
-    agreed = [item for item in await removal.survey(home, SystemClock(), print) if item.use is not Use.KEPT]
+    agreed = [
+        item
+        for item in await removal.list_cleanup_items(home, SystemClock(), print)
+        if item.use is not Removability.KEPT
+    ]
     user.sh("git branch swoosh/tasks/parser main")
-    await removal.remove(home, SystemClock(), agreed)
+    await removal.remove_agreed_items(home, SystemClock(), agreed)
     assert refs(user) > before and "logs/parser.1.log" in files(user)
 
 

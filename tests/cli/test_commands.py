@@ -17,8 +17,8 @@ import pytest
 
 from cluster import config
 from cluster.cli.init import PEER_PORT_OFFSET
-from cluster.cli.inspect import Survey, Verdict, print_status, survey
-from cluster.cli.serve import check_start, replace_store
+from cluster.cli.inspect import ClusterHealth, ClusterSurvey, print_status, survey_endpoints
+from cluster.cli.serve import check_startup_requirements, replace_store
 from cluster.runtime import exits
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import ORIGIN, Store
@@ -43,7 +43,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_a_new_cluster_lists_its_nodes_and_their_addresses(made: Path) -> None:
     cluster = json.loads((made / "cluster.json").read_text())
-    found = genesis.decode((made / "genesis.json").read_bytes())
+    found = genesis.decode_genesis((made / "genesis.json").read_bytes())
     assert cluster["cluster_id"] == genesis.cluster_id(found)
     assert [node["http"] for node in cluster["nodes"]] == [f"http://127.0.0.1:910{number}" for number in (1, 2, 3)]
     assert [node["peer"] for node in cluster["nodes"]] == [f"127.0.0.1:920{number}" for number in (1, 2, 3)]
@@ -73,11 +73,11 @@ def test_private_files_are_readable_only_by_their_owner(made: Path) -> None:
 
 
 def test_each_key_is_registered_with_its_roles(made: Path) -> None:
-    found = genesis.decode((made / "genesis.json").read_bytes())
+    found = genesis.decode_genesis((made / "genesis.json").read_bytes())
     roles = {each.principal: each.roles for each in found.identities}
     assert roles[Key.load(made / "keys" / "proposer.pem").principal] == ("proposer:*",)
     assert roles[Key.load(made / "keys" / "policy.pem").principal] == ("policy",)
-    assert roles[config.load(made / "node-2" / "swoosh.toml", {}).node_key().principal] == (
+    assert roles[config.load_config(made / "node-2" / "swoosh.toml", {}).load_node_key().principal] == (
         "node",
         "provider:*",
         "elector",
@@ -88,17 +88,17 @@ def test_each_key_is_registered_with_its_roles(made: Path) -> None:
 def test_the_development_license_is_a_fact_signed_by_the_provider(made: Path) -> None:
     document = json.loads((made / "license.json").read_text())
     cluster_id = json.loads((made / "cluster.json").read_text())["cluster_id"]
-    key = principal.key_of(Key.load(made / "keys" / "provider.pem").principal)
+    key = principal.parse_public_key(Key.load(made / "keys" / "provider.pem").principal)
     assert key is not None
-    assert signing.verify(key, signing.fact_preimage(document, cluster_id), document["signature"])
+    assert signing.verify(key, signing.build_fact_preimage(document, cluster_id), document["signature"])
     assert (document["kind"], document["subject"]) == ("license", cluster_id)
 
 
 def test_each_new_node_has_a_store_with_only_the_genesis(made: Path) -> None:
     hashes = set()
     for node in ("node-1", "node-2", "node-3"):
-        settings = config.load(made / node / "swoosh.toml", {})
-        assert settings.genesis().nodes == ("node-1", "node-2", "node-3")
+        settings = config.load_config(made / node / "swoosh.toml", {})
+        assert settings.load_genesis().nodes == ("node-1", "node-2", "node-3")
         kv, witness = RocksKeyValue.open(settings.store_path), FileWitness.open(settings.witness_path)
         store = Store(kv)
         assert store.position() == ORIGIN
@@ -134,7 +134,7 @@ def test_nodes_on_separate_hosts_get_the_addresses_of_the_others(tmp_path: Path)
     summary = json.loads((tmp_path / "c" / "cluster.json").read_text())
     assert [node["http"] for node in summary["nodes"]] == [f"http://{place}" for place in places]
     for number in (1, 2, 3):
-        found = config.load(tmp_path / "c" / f"node-{number}" / "swoosh.toml", {})
+        found = config.load_config(tmp_path / "c" / f"node-{number}" / "swoosh.toml", {})
         assert (found.http, found.peer) == (("", 8080), ("", 8180)), "on every interface of its own"
         assert found.members == {f"node-{each}": (f"swoosh-{each}", 8180) for each in (1, 2, 3)}
 
@@ -175,28 +175,31 @@ def test_init_warns_of_a_port_that_is_taken(tmp_path: Path, offset: int) -> None
 
 def test_a_group_of_one_cannot_rejoin_itself(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
-    settings = config.load(tmp_path / "c" / "node-1" / "swoosh.toml", {})
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
-        replace_store(settings, settings.genesis(), config.packaged_chart(), confirmed=True)
+    settings = config.load_config(tmp_path / "c" / "node-1" / "swoosh.toml", {})
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
+        replace_store(settings, settings.load_genesis(), config.packaged_chart(), confirmed=True)
     assert stop.value.code is exits.ExitCode.MISCONFIGURED
     assert not list((tmp_path / "c" / "node-1").glob("*.damaged-*"))
 
 
 def test_rejoin_waits_for_the_second_file_of_a_renewal(tmp_path):
     assert swoosh("init", tmp_path / "c").exit_code == 0
-    own, other = (config.load(tmp_path / "c" / node / "swoosh.toml", {}) for node in ("node-1", "node-2"))
-    matching = own.credentials().certificate
+    own, other = (config.load_config(tmp_path / "c" / node / "swoosh.toml", {}) for node in ("node-1", "node-2"))
+    matching = own.load_peer_credentials().certificate
     [file] = (file for file in own.certificates.glob("*.crt") if file.read_bytes() == matching)
-    file.write_bytes(other.credentials().certificate)
+    file.write_bytes(other.load_peer_credentials().certificate)
     with pytest.raises(config.Misconfigured, match="does not belong to the key"):
-        check_start(own, Mock(sleep=AsyncMock()))
-    check_start(own, Mock(sleep=AsyncMock(side_effect=lambda seconds: file.write_bytes(matching))))
+        check_startup_requirements(own, Mock(sleep=AsyncMock()))
+    check_startup_requirements(own, Mock(sleep=AsyncMock(side_effect=lambda seconds: file.write_bytes(matching))))
 
 
 def test_callers_of_whoosh_routes_need_no_token_in_an_insecure_cluster(made: Path, tmp_path: Path) -> None:
     done = swoosh("init", tmp_path / "c", "--nodes", "1", "--insecure-signers")
     assert "INSECURE" in done.output
-    held = {where: config.load(where / "node-1" / "swoosh.toml", {}).whoosh.access for where in (made, tmp_path / "c")}
+    held = {
+        where: config.load_config(where / "node-1" / "swoosh.toml", {}).whoosh.access
+        for where in (made, tmp_path / "c")
+    }
     assert held[tmp_path / "c"].anonymous == {"agent", "developer", "service"}
     assert not held[made].anonymous
 
@@ -238,8 +241,10 @@ def report(node: str, *, leader: str | None = "n1", index: int = 7, state: str =
     return {**body, "cluster_hash": f"sha256-{state * 64}", "licensed": True, "degraded": False, **changes}
 
 
-def surveyed(*reports: dict[str, Any], silent: int = 0) -> Survey:
-    return Survey({each["node"]: each for each in reports}, {f"http://{number}": "silent" for number in range(silent)})
+def surveyed(*reports: dict[str, Any], silent: int = 0) -> ClusterSurvey:
+    return ClusterSurvey(
+        {each["node"]: each for each in reports}, {f"http://{number}": "silent" for number in range(silent)}
+    )
 
 
 def test_status_names_the_missing_nodes_if_there_is_no_majority(capsys: pytest.CaptureFixture[str]) -> None:
@@ -254,31 +259,31 @@ def test_status_names_the_missing_nodes_if_there_is_no_majority(capsys: pytest.C
 @pytest.mark.parametrize(
     ("found", "verdict"),
     [
-        (surveyed(report("n1"), report("n2")), Verdict.HEALTHY),
-        (surveyed(report("n1"), report("n2"), silent=1), Verdict.DEGRADED),
-        (surveyed(report("n1"), report("n2", status="degraded")), Verdict.DEGRADED),
-        (surveyed(report("n1", degraded=True), report("n2")), Verdict.DEGRADED),
-        (surveyed(report("n1", licensed=False), report("n2", licensed=None)), Verdict.DEGRADED),
-        (surveyed(report("n1", leader=None), report("n2", leader=None)), Verdict.NO_LEADER),
-        (surveyed(report("n1"), report("n2", state="b")), Verdict.DIVERGED),
-        (surveyed(report("n1"), report("n2", state="b", index=6)), Verdict.HEALTHY),
-        (surveyed(silent=3), Verdict.UNREACHABLE),
+        (surveyed(report("n1"), report("n2")), ClusterHealth.HEALTHY),
+        (surveyed(report("n1"), report("n2"), silent=1), ClusterHealth.DEGRADED),
+        (surveyed(report("n1"), report("n2", status="degraded")), ClusterHealth.DEGRADED),
+        (surveyed(report("n1", degraded=True), report("n2")), ClusterHealth.DEGRADED),
+        (surveyed(report("n1", licensed=False), report("n2", licensed=None)), ClusterHealth.DEGRADED),
+        (surveyed(report("n1", leader=None), report("n2", leader=None)), ClusterHealth.NO_LEADER),
+        (surveyed(report("n1"), report("n2", state="b")), ClusterHealth.DIVERGED),
+        (surveyed(report("n1"), report("n2", state="b", index=6)), ClusterHealth.HEALTHY),
+        (surveyed(silent=3), ClusterHealth.UNREACHABLE),
     ],
 )
-def test_status_combines_the_reports_of_all_nodes(found: Survey, verdict: Verdict) -> None:
+def test_status_combines_the_reports_of_all_nodes(found: ClusterSurvey, verdict: ClusterHealth) -> None:
     assert found.verdict is verdict
 
 
 async def test_status_does_not_wait_for_a_node_that_is_down(unused_tcp_port: int) -> None:
     async with asyncio.timeout(60):
-        found = await survey([f"http://127.0.0.1:{unused_tcp_port}"], 3_600)
-    assert found.verdict is Verdict.UNREACHABLE
+        found = await survey_endpoints([f"http://127.0.0.1:{unused_tcp_port}"], 3_600)
+    assert found.verdict is ClusterHealth.UNREACHABLE
 
 
 def test_agreement_counts_equal_states_at_equal_indices() -> None:
-    agreement = surveyed(report("n1"), report("n2"), report("n3", index=6)).agreement()
+    agreement = surveyed(report("n1"), report("n2"), report("n3", index=6)).find_agreement()
     assert str(agreement) == f"2 of 3 at index 7 sha256-{'a' * 64}"
-    assert surveyed(report("n1", cluster_hash=None)).agreement() is None
+    assert surveyed(report("n1", cluster_hash=None)).find_agreement() is None
 
 
 def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.CaptureFixture[str]) -> None:
@@ -299,7 +304,7 @@ def test_a_worker_that_was_stopped_has_not_failed(made: Path, monkeypatch: pytes
         signal.raise_signal(signal.SIGTERM)
         await asyncio.Event().wait()
 
-    monkeypatch.setattr("cluster.cli.worker.work", work)
+    monkeypatch.setattr("cluster.cli.worker.run_worker_loop", work)
     done = swoosh("worker", "run", "--key", made / "keys" / "admin.pem", "--project", "atlas")
     assert done.exit_code == 0, done.output
 

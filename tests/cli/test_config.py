@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from jwt.algorithms import OKPAlgorithm
 
 from cluster import config
-from cluster.cli.serve import notices
+from cluster.cli.serve import iter_startup_warnings
 from cluster.config import Misconfigured
-from cluster.config.node import NO_READER
+from cluster.config.node import UNMATCHABLE_READ_TOKENS
 from cluster.node import integrations_setup
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.backbeat import BackbeatSettings
@@ -30,8 +30,8 @@ from cluster.runtime import exits
 from cluster.runtime.clock import ShiftedClock, SystemClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import secret_files
-from cluster.security.bearer_tokens import Caller
-from cluster.security.secret_files import SecretError, write_private
+from cluster.security.bearer_tokens import BearerCaller
+from cluster.security.secret_files import SecretError, write_private_file
 from tests.helpers.band import Gate
 from tests.helpers.sealed import seal_for
 
@@ -42,7 +42,7 @@ MEMBERS = {"node-1": ("127.0.0.1", 8201), "node-2": ("127.0.0.1", 8202)}
 def file(tmp_path: Path) -> Path:
     path = tmp_path / "node-1" / "swoosh.toml"
     path.parent.mkdir()
-    text = config.render(
+    text = config.render_config_file(
         node="node-1", cluster_id="swoosh-x", http=("::1", 8101), peer=("127.0.0.1", 8201), members=MEMBERS
     )
     path.write_text(text)
@@ -50,7 +50,7 @@ def file(tmp_path: Path) -> Path:
 
 
 def test_load_reads_what_init_writes(file: Path) -> None:
-    found = config.load(file, {})
+    found = config.load_config(file, {})
     assert (found.node_id, found.http, found.peer) == ("node-1", ("::1", 8101), ("127.0.0.1", 8201))
     assert found.members == MEMBERS
     assert found.genesis_path.resolve() == file.parent.parent / "genesis.json"
@@ -61,9 +61,9 @@ def test_load_reads_what_init_writes(file: Path) -> None:
 
 def test_variable_overrides_the_file(file: Path) -> None:
     variables = {"SWOOSH_HTTP_LISTEN": "0.0.0.0:80", "SWOOSH_RAFT_ELECTION_MIN_MS": "700", "PATH": "x"}
-    found = config.load(file, variables | {"SWOOSH_HTTP_RATE_PER_IP": "0"})
+    found = config.load_config(file, variables | {"SWOOSH_HTTP_RATE_PER_IP": "0"})
     assert (found.file.http.rate_per_ip, found.file.http.rate_per_signer) == (0, 5_000)
-    unlimited = config.load(file, {"SWOOSH_PROJECTS_PER_SIGNER": "0"})
+    unlimited = config.load_config(file, {"SWOOSH_PROJECTS_PER_SIGNER": "0"})
     assert unlimited.file.projects_per_signer == 0 != found.file.projects_per_signer
     assert found.http == ("0.0.0.0", 80)
     assert found.timing.election_min == 0.7
@@ -71,7 +71,7 @@ def test_variable_overrides_the_file(file: Path) -> None:
 
 def test_sizes_and_times_have_the_units_of_their_names(file: Path) -> None:
     variables = {"SWOOSH_LOG_KEEP_ENTRIES": "20", "SWOOSH_LOG_KEEP_MIB": "1", "SWOOSH_INSTALL_MIB_PER_SECOND": "2"}
-    found = config.load(file, variables | {"SWOOSH_RAFT_SKEW_MAX_MS": "3"})
+    found = config.load_config(file, variables | {"SWOOSH_RAFT_SKEW_MAX_MS": "3"})
     assert (found.keep.entries, found.keep.size, found.file.install.mib_per_second) == (20, 1 << 20, 2)
     assert found.timing.skew_max_us == 3_000
 
@@ -79,14 +79,14 @@ def test_sizes_and_times_have_the_units_of_their_names(file: Path) -> None:
 def test_clock_offset_file_shifts_the_clock_while_the_node_runs(file: Path, tmp_path: Path) -> None:
     offset = tmp_path / "offset"
     variables = {"SWOOSH_CLOCK_OFFSET_FILE": str(offset)}
-    right, wrong = config.system_clock({}), config.system_clock(variables)
+    right, wrong = config.create_system_clock({}), config.create_system_clock(variables)
     assert isinstance(right, SystemClock) and not isinstance(right, ShiftedClock)
     assert abs(wrong.wall_us() - right.wall_us()) < 60_000_000, "a missing file means no offset"
     for hours in (1, -2):
         offset.write_text(str(hours * 3_600_000))
         assert abs(wrong.wall_us() - right.wall_us() - hours * 3_600_000_000) < 60_000_000
     assert abs(wrong.monotonic() - right.monotonic()) < 60
-    [notice] = config.load(file, variables).notices
+    [notice] = config.load_config(file, variables).notices
     assert "never in production" in notice
 
 
@@ -97,7 +97,7 @@ def test_variables_of_v1_work(file: Path, tmp_path: Path) -> None:
         "SWOOSH_SNAPSHOT_DIR": str(tmp_path / "snap"),
         "SWOOSH_DATABASE_DB_HOST": "db",
     }
-    found = config.load(file, variables)
+    found = config.load_config(file, variables)
     assert found.http == ("127.0.0.1", 9000)
     assert (found.data_dir, found.snapshots_path) == (tmp_path / "wal", tmp_path / "snap")
     assert "SWOOSH_DATABASE_DB_HOST" in found.notices[0]
@@ -111,34 +111,34 @@ def test_hosts_are_ip_addresses_or_names(host: str) -> None:
 
 
 def test_port_alone_is_valid_for_listening_but_not_for_a_member(file: Path) -> None:
-    assert config.load(file, {"SWOOSH_LISTEN_ADDR": ":8080"}).http == ("", 8080)
+    assert config.load_config(file, {"SWOOSH_LISTEN_ADDR": ":8080"}).http == ("", 8080)
     file.write_text(file.read_text().replace('node-2 = "127.0.0.1:8202"', 'node-2 = ":8202"'))
     with pytest.raises(Misconfigured, match="node-2: expected host:port"):
-        config.load(file, {})
+        config.load_config(file, {})
 
 
 def test_identity_from_systemd_may_be_group_readable(file: Path, tmp_path: Path) -> None:
     """systemd gives such a file mode 0440 and an access list that admits only the user of the unit."""
-    identity, _ = secret_files.new_identity()
+    identity, _ = secret_files.generate_identity()
     loaded = tmp_path / "credentials" / "age.key"
     loaded.parent.mkdir()
-    write_private(loaded, identity)
+    write_private_file(loaded, identity)
     variables = {"SWOOSH_IDENTITY": str(loaded), "CREDENTIALS_DIRECTORY": str(loaded.parent)}
     for mode, refused in ((0o440, False), (0o444, True)):
         loaded.chmod(mode)
-        found = config.load(file, variables).vault
+        found = config.load_config(file, variables).vault
         if refused:
             with pytest.raises(SecretError, match="readable by others"):
-                found.recipient()
+                found.read_recipient()
         else:
-            assert found.recipient().startswith("age1")
+            assert found.read_recipient().startswith("age1")
     loaded.chmod(0o440)
     with pytest.raises(SecretError, match="readable by others"):
-        config.load(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.recipient()
+        config.load_config(file, {"SWOOSH_IDENTITY": str(loaded)}).vault.read_recipient()
 
 
 def test_unknown_variable_gives_a_notice(file: Path) -> None:
-    assert "SWOOSH_HTTP_LISTN" in config.load(file, {"SWOOSH_HTTP_LISTN": "x"}).notices[0]
+    assert "SWOOSH_HTTP_LISTN" in config.load_config(file, {"SWOOSH_HTTP_LISTN": "x"}).notices[0]
 
 
 @pytest.mark.parametrize(
@@ -214,14 +214,14 @@ def test_fault_names_the_key(file: Path, line: str, complaint: str) -> None:
     top, _, rest = "\n".join(kept).partition("[")
     file.write_text(f"{top}\n[{rest}\n{line}\n" if line.startswith("[") else f"{line}\n{top}[{rest}")
     with pytest.raises(Misconfigured, match=complaint):
-        config.load(file, {})
+        config.load_config(file, {})
 
 
 def test_all_faults_are_reported_at_once(file: Path) -> None:
     text = file.read_text().replace('genesis = "../genesis.json"\n', "surprise = 1\n")
     file.write_text(text + "[log]\nkeep_entries = 0\n[raft]\nheartbeat_ms = 'fast'\n")
     with pytest.raises(Misconfigured) as found:
-        config.load(file, {"SWOOSH_DISK_FREE_MIN_MIB": "-1"})
+        config.load_config(file, {"SWOOSH_DISK_FREE_MIN_MIB": "-1"})
     keys = [line.removeprefix(f"{file}: ").partition(":")[0] for line in str(found.value).splitlines()]
     assert keys == [
         "genesis",
@@ -235,57 +235,57 @@ def test_all_faults_are_reported_at_once(file: Path) -> None:
 def test_value_in_place_of_a_table_is_reported_despite_a_variable(file: Path) -> None:
     file.write_text("raft = 1\n" + file.read_text())
     with pytest.raises(Misconfigured, match="raft: Expected `object`, got `int`"):
-        config.load(file, {"SWOOSH_RAFT_HEARTBEAT_MS": "50"})
+        config.load_config(file, {"SWOOSH_RAFT_HEARTBEAT_MS": "50"})
 
 
 def test_every_key_is_listed() -> None:
-    keys = {key.name: key for table in config.tables() for key in table.keys}
+    keys = {key.name: key for table in config.list_config_tables() for key in table.keys}
     assert keys["log.keep_entries"][1:] == ("integer", "10000", ">= 1", "SWOOSH_LOG_KEEP_ENTRIES", False)
     assert keys["http.listen"][1:] == ("string", "", "", "SWOOSH_HTTP_LISTEN", False)
     assert keys["mcp.servers.*.token"][1:] == ("string", '""', "", "", True)
 
 
 def test_a_running_node_takes_up_live_keys_alone(file: Path) -> None:
-    held = config.load(file, {})
+    held = config.load_config(file, {})
     (file.parent / "gitea.age").write_text("")
     seal_for(file.parent, "gitea.age", "between us\n")
     text = file.read_text().replace("[http]\n", "[http]\nrate_per_ip = 1\n")
     file.write_text(f"{text}\n[whoosh]\ngitea_secret = 'gitea.age'\norigins = ['https://a']\n[bubble]\npath = 'd'\n")
-    found = config.load(file, {}, held)
+    found = config.load_config(file, {}, held)
     assert (found.whoosh.gitea_secret, found.systems[4]) == (
         "between us", BubbleSettings(path=str(file.parent / "d")),
     )  # fmt: skip
     assert (found.file.http.rate_per_ip, found.whoosh.origins) == (held.file.http.rate_per_ip, ())
-    assert config.load(file, {}, found) == found
+    assert config.load_config(file, {}, found) == found
 
 
 def test_read_tokens_come_from_a_sealed_file_and_are_not_printed(file: Path) -> None:
     seal_for(file.parent, "tokens.age", "# of the board\none\n\n two \n")
-    found = config.load(file, {"SWOOSH_HTTP_READ_TOKENS": "tokens.age"})
+    found = config.load_config(file, {"SWOOSH_HTTP_READ_TOKENS": "tokens.age"})
     assert (found.read_tokens, found.notices) == (("one", "two"), ())
     assert "one" not in repr(found.read_tokens) and "'two'" not in repr(found)
     with pytest.raises(Misconfigured, match=r"http\.read_tokens: .*absent"):
-        config.load(file, {"SWOOSH_HTTP_READ_TOKENS": "absent"})
+        config.load_config(file, {"SWOOSH_HTTP_READ_TOKENS": "absent"})
 
 
 def test_a_file_without_a_token_does_not_open_reads(file: Path) -> None:
     seal_for(file.parent, "tokens.age", "# one is still to be made\n")
     variables = {"SWOOSH_HTTP_READ_TOKENS": "tokens.age"}
-    started = config.load(file, variables)
-    assert started.read_tokens == NO_READER
+    started = config.load_config(file, variables)
+    assert started.read_tokens == UNMATCHABLE_READ_TOKENS
     assert started.notices[0].startswith("http.read_tokens: tokens.age holds no token")
-    assert config.load(file, variables, started) == started
+    assert config.load_config(file, variables, started) == started
     with pytest.raises(Misconfigured, match=r"http\.read_tokens: tokens\.age holds no token"):
-        config.load(file, variables, held=config.load(file, {}))
+        config.load_config(file, variables, held=config.load_config(file, {}))
 
 
 def test_an_empty_variable_overrides_nothing(file: Path) -> None:
     seal_for(file.parent, "tokens.age", "one")
     file.write_text(file.read_text().replace("[http]\n", '[http]\nread_tokens = "tokens.age"\n'))
     names = ("SWOOSH_CLOCK_OFFSET_FILE", "SWOOSH_HTTP_READ_TOKENS", "SWOOSH_LOG_KEEP_MIB", "SWOOSH_WAL_DIR")
-    found = config.load(file, dict.fromkeys(names, ""))
+    found = config.load_config(file, dict.fromkeys(names, ""))
     assert found.notices == tuple(f"{name} is empty and overrides nothing" for name in names)
-    assert found == replace(config.load(file, {}), notices=found.notices)
+    assert found == replace(config.load_config(file, {}), notices=found.notices)
 
 
 SYSTEMS = """
@@ -316,7 +316,7 @@ token = "token.age"
 
 
 def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(file: Path) -> None:
-    none = config.load(file, {})
+    none = config.load_config(file, {})
     assert none.systems == (
         EffectReceiverSettings(),
         KachingSettings(),
@@ -328,7 +328,7 @@ def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(fil
     )
     seal_for(file.parent, "token.age", "sesame\n")
     file.write_text(file.read_text() + SYSTEMS)
-    found = config.load(file, {"SWOOSH_MCP_INTERVAL_MS": "1000", "SWOOSH_BACKBEAT_AGENT": "choir:1"})
+    found = config.load_config(file, {"SWOOSH_MCP_INTERVAL_MS": "1000", "SWOOSH_BACKBEAT_AGENT": "choir:1"})
     search, files = McpServerSettings("https://search.example/mcp", "sesame"), McpServerSettings("http://[::1]:8800/")
     ca = str(file.parent / "ca.pem")
     assert found.systems == (
@@ -350,11 +350,11 @@ def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(fil
 
 def test_insecure_cluster_gives_roles_to_callers_without_a_token(file: Path) -> None:
     names: dict[str, Any] = {"node": "node-1", "cluster_id": "swoosh-x", "members": MEMBERS}
-    file.write_text(config.render(**names, http=("::1", 1), peer=("::1", 2), insecure=True))
-    found = config.load(file, {})
+    file.write_text(config.render_config_file(**names, http=("::1", 1), peer=("::1", 2), insecure=True))
+    found = config.load_config(file, {})
     assert found.whoosh.access.anonymous == {"agent", "developer", "service"}
-    assert list(notices(found, cast(Any, SimpleNamespace(insecure=True)))) == []
-    [notice] = notices(found, cast(Any, SimpleNamespace(insecure=False)))
+    assert list(iter_startup_warnings(found, cast(Any, SimpleNamespace(insecure=True)))) == []
+    [notice] = iter_startup_warnings(found, cast(Any, SimpleNamespace(insecure=False)))
     assert "agent, developer, service" in notice and "without a token" in notice
 
 
@@ -380,26 +380,28 @@ agents = ["chorus-*:8080", "10.0.0.*:*", "[fd00::1]:8080"]
 formation_seconds = 60
 """
     )
-    found = config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"})
+    found = config.load_config(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"})
     assert found.trusted_proxies == (ip_network("10.0.0.0/8"), ip_network("fd00::1"))
     told = found.whoosh
-    assert told.access.tokens == {token: Caller("ci", frozenset({"service"}))} and not told.access.anonymous
+    assert told.access.tokens == {token: BearerCaller("ci", frozenset({"service"}))} and not told.access.anonymous
     assert [key.algorithm_name for key in told.access.provider.keys] == ["EdDSA", "HS256"]
     assert told.access.provider[1:] == ("https://id.example/", "whoosh")
     assert (told.gitea_secret, told.rate_per_minute, len(told.origins), len(told.agents)) == ("between us", 7, 3, 3)
     assert (told.formation_seconds, told.rebroadcast_seconds, told.agent_seconds) == (60, 30, 900)
     for secret in (token, "both sides", "between us"):
         assert secret not in repr(found)
-    assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) == found, "or each start reloads"
+    assert config.load_config(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) == found, (
+        "or each start reloads"
+    )
     seal_for(file.parent, "jwt.age", "another secret that both sides know, too\n")
-    assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) != found
+    assert config.load_config(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) != found
 
 
 def test_reads_can_be_limited_to_keys_without_a_file_of_tokens(file: Path) -> None:
-    assert config.load(file, {}).read_tokens == ()
-    assert config.load(file, {"SWOOSH_HTTP_READERS": "keys"}).read_tokens == config.node.NO_READER
+    assert config.load_config(file, {}).read_tokens == ()
+    assert config.load_config(file, {"SWOOSH_HTTP_READERS": "keys"}).read_tokens == config.node.UNMATCHABLE_READ_TOKENS
     with pytest.raises(Misconfigured, match=r"SWOOSH_HTTP_READERS: http\.readers: .*'key'"):
-        config.load(file, {"SWOOSH_HTTP_READERS": "key"})
+        config.load_config(file, {"SWOOSH_HTTP_READERS": "key"})
 
 
 def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
@@ -409,13 +411,13 @@ def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
         file.read_text() + "\n[issues]\ngithub_secret = 'github.age'\nlabel = 'Ready'\nauthors = ['GitHub:Ada', 'Bo']\n"
     )
     file.write_text(text.replace("GitHub", "github"))
-    found = config.load(file, {}).issues
+    found = config.load_config(file, {}).issues
     assert (found.secrets["github"], found.label, "between" in repr(found)) == ("between us", "ready", False)
     assert [
         found.trusts_author(*who) for who in (("github", "ada"), ("gitea", "ada"), ("gitea", "BO"), ("gitea", ""))
     ] == [*(True, False, True, False)]
     with pytest.raises(Misconfigured, match=r"issues\.gitlab_secret: gitlab\.age: .* copy it again from the forge"):
-        config.load(file, {"SWOOSH_ISSUES_GITLAB_SECRET": "gitlab.age"})
+        config.load_config(file, {"SWOOSH_ISSUES_GITLAB_SECRET": "gitlab.age"})
 
 
 @pytest.mark.parametrize(
@@ -428,7 +430,7 @@ def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
 def test_invalid_secret_is_refused_and_not_printed(file: Path, key: str, content: str, fault: str) -> None:
     seal_for(file.parent, "secret.age", content)
     with pytest.raises(Misconfigured, match=rf"whoosh\.{key}: secret\.age: {fault}") as found:
-        config.load(file, {f"SWOOSH_WHOOSH_{key.upper()}": "secret.age"})
+        config.load_config(file, {f"SWOOSH_WHOOSH_{key.upper()}": "secret.age"})
     assert "0123" not in str(found.value)
 
 
@@ -439,13 +441,13 @@ def test_failpoint_is_armed_by_name_and_count() -> None:
         exits.failpoint("journal.barrier.after")
         exits.failpoint("journal.barrier.after")
     finally:
-        exits.disarm()
+        exits.disarm_failpoints()
     with pytest.raises(Misconfigured, match="name:nth"):
         config.arm_failpoints({"SWOOSH_FAILPOINT": "applied"})
 
 
 def test_a_byte_order_mark_changes_nothing(file: Path) -> None:
     """Some editors put one before the text."""
-    plain = config.load(file, {})
+    plain = config.load_config(file, {})
     file.write_bytes(b"\xef\xbb\xbf" + file.read_bytes())
-    assert config.load(file, {}).node_id == plain.node_id
+    assert config.load_config(file, {}).node_id == plain.node_id

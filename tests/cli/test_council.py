@@ -12,7 +12,7 @@ import pytest
 from click.testing import Result
 
 from cluster.providers.hmmm_votes import PROPOSAL, is_signed, parse_message
-from swoosh.quorum import Vote
+from swoosh.quorum import SubmittedVote
 from swoosh.state import Council, as_project
 from tests.cli.conftest import key_file
 from tests.helpers.desk import KEYS, Desk
@@ -54,9 +54,9 @@ async def office(tmp_path: Path) -> AsyncIterator[Office]:
         yield Office(desk, url, tmp_path)
 
 
-def vote_of(line: str) -> Vote:
+def vote_of(line: str) -> SubmittedVote:
     found = parse_message(json.loads(line))
-    assert isinstance(found, Vote)
+    assert isinstance(found, SubmittedVote)
     return found
 
 

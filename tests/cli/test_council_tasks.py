@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from cluster.agents.actions.base import ActionError, Sender
-from cluster.agents.actions.council import CouncilVerdict, JudgeCouncil
+from cluster.agents.actions.base import ActionError, ActionSender
+from cluster.agents.actions.council import CouncilVerdict, RecordCouncilVerdicts
 from cluster.cli import council_tasks, review
 from cluster.cli import open as open_command
 from swoosh.client import Board, Client, Key
@@ -70,16 +70,18 @@ async def test_a_verdict_counts_only_for_the_result_that_was_read(operator):
     desk = operator.desk
     async with Client(operator.url, key=Key.load(operator.key)) as client:
         [read] = (await council_tasks.read_council_tasks(client, "atlas", task="ast")).tasks
-        rejection = JudgeCouncil("atlas", (CouncilVerdict("ast", read.result_id, "reject", "No tests."),))
-        await rejection.perform(Sender(Board(client, "atlas"), "once"))
+        rejection = RecordCouncilVerdicts("atlas", (CouncilVerdict("ast", read.result_id, "reject", "No tests."),))
+        await rejection.perform(ActionSender(Board(client, "atlas"), "once"))
         desk.step("EXECUTION_REVIEW_REJECTED")
-        assert (await rejection.perform(Sender(Board(client, "atlas"), "once"))).message == "Rejected: ast.", "a repeat"
+        assert (await rejection.perform(ActionSender(Board(client, "atlas"), "once"))).message == "Rejected: ast.", (
+            "a repeat"
+        )
         desk.work("Use LR.")
         desk.open_review()
         [other] = (await council_tasks.read_council_tasks(client, "atlas", task="lexer")).tasks
         approvals = tuple(CouncilVerdict(each.id, each.result_id, "approve") for each in (read, other))
         with pytest.raises(ActionError, match=r"ast has another result.*Approved: lexer"):
-            await JudgeCouncil("atlas", approvals).perform(Sender(Board(client, "atlas")))
+            await RecordCouncilVerdicts("atlas", approvals).perform(ActionSender(Board(client, "atlas")))
     assert verdicts(desk) == {"ast": [], "lexer": [("approve", "")], "parser": []}
 
 
@@ -98,6 +100,6 @@ async def test_explain_begins_with_the_step_that_moves_the_project_on(operator):
 
 async def test_open_serves_a_page_that_signs_with_the_operators_key(operator, monkeypatch):
     assert "name it with --key" in (await operator.run("open", "--project", "atlas")).stderr
-    monkeypatch.setattr(open_command, "stop_signal", lambda: asyncio.ensure_future(asyncio.sleep(0)))
+    monkeypatch.setattr(open_command, "catch_stop_signals", lambda: asyncio.ensure_future(asyncio.sleep(0)))
     done = await signed(operator, "open", "--print")
     assert re.fullmatch(r"http://127\.0\.0\.1:\d+/#token=\w{48}&to=/atlas/statechart\n", done.stdout), done.output

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.cli import debug
-from cluster.cli.debug import cleaned
+from cluster.cli.debug import redact_secrets
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
 from swoosh.client import Key
@@ -32,31 +32,31 @@ def unpacked(data: bytes) -> dict[str, bytes]:
 def test_a_bundle_contains_no_secrets_that_the_policy_finds() -> None:
     line = json.dumps({"event": "ready", "index": 7})
     text = f"{line}\nexport OPENAI_API_KEY={TOKEN}\nnext\n".encode()
-    clean = cleaned(Scanner(BUILT_IN), text).decode()
+    clean = redact_secrets(Scanner(BUILT_IN), text).decode()
     assert TOKEN not in clean and clean.startswith(f"{line}\n") and clean.endswith("\nnext\n")
-    assert cleaned(Scanner(BUILT_IN), b"\xff\x00 no text") == "\xff\x00 no text".encode()
+    assert redact_secrets(Scanner(BUILT_IN), b"\xff\x00 no text") == "\xff\x00 no text".encode()
 
 
 @pytest.mark.parametrize("lead", ["", " " * 12, "node-1 | "])
 def test_a_bundle_contains_no_private_key(lead: str) -> None:
     body = Key.generate().pem().decode().splitlines()
     text = "\n".join(f"{lead}{line}" for line in ("before", *body, "after"))
-    clean = cleaned(Scanner(BUILT_IN), text.encode()).decode()
+    clean = redact_secrets(Scanner(BUILT_IN), text.encode()).decode()
     assert clean == f"{lead}before\n{lead}[REDACTED]\n{lead}after"
-    cut = cleaned(Scanner(BUILT_IN), "\n".join((*body[1:], "after")).encode()).decode()
+    cut = redact_secrets(Scanner(BUILT_IN), "\n".join((*body[1:], "after")).encode()).decode()
     assert cut == "[REDACTED]\nafter", "the end of a log may begin within a key"
 
 
 @pytest.mark.parametrize("quotes", ['"""', "'''"])
 def test_a_bundle_contains_no_password_of_several_lines(quotes: str) -> None:
     text = f"password = {quotes}\nCANARY\n{quotes}\nport = 1"
-    assert cleaned(Scanner(BUILT_IN), text.encode()).decode() == "password = [REDACTED]\nport = 1"
+    assert redact_secrets(Scanner(BUILT_IN), text.encode()).decode() == "password = [REDACTED]\nport = 1"
 
 
 def test_half_a_line_is_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(debug, "LOG_BYTES_MAX", 12)
+    monkeypatch.setattr(debug, "MAX_LOG_TAIL_BYTES", 12)
     (tmp_path / "log").write_text("password = CANARY\nlast\n")
-    assert debug._end(tmp_path / "log") == b"last\n"
+    assert debug._read_log_tail(tmp_path / "log") == b"last\n"
 
 
 @pytest.mark.parametrize(
@@ -81,18 +81,18 @@ def test_half_a_line_is_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ],
 )
 def test_a_bundle_contains_no_password(line: str) -> None:
-    clean = cleaned(Scanner(BUILT_IN), line.encode()).decode()
+    clean = redact_secrets(Scanner(BUILT_IN), line.encode()).decode()
     assert "CANARY" not in clean and "CAN'ARY" not in clean and "[REDACTED]" in clean
 
 
 def test_a_long_word_is_read_once() -> None:
     word = "a." * 50_000
-    assert cleaned(Scanner(BUILT_IN), word.encode()).decode() == word
+    assert redact_secrets(Scanner(BUILT_IN), word.encode()).decode() == word
 
 
 def test_a_bundle_keeps_what_is_no_password() -> None:
     line = '{"node": "node-1", "http": "http://127.0.0.1:8101/health", "steps_last_pass": 3, "roles": ["provider:*"]}'
-    assert cleaned(Scanner(BUILT_IN), line.encode()).decode() == line
+    assert redact_secrets(Scanner(BUILT_IN), line.encode()).decode() == line
 
 
 async def test_a_bundle_says_who_is_in_the_cluster_what_is_set_and_what_was_refused(

@@ -8,16 +8,16 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from chaos.live import free_base_port
+from chaos.live import find_free_base_port
 from cluster.agents.connecting import RUNNING_LOCK
 from cluster.agents.home import Home, Membership, config_folder
 from cluster.agents.local import dev_record, node_ports
-from cluster.agents.local.throwaway import remove_abandoned, throwaway_folder
+from cluster.agents.local.throwaway import create_throwaway_folder, remove_abandoned_folders
 from cluster.agents.names import try_lock
 from cluster.cli import dev_folder, known_clusters
-from cluster.cli.connection import connected
+from cluster.cli.connection import connection_options
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
-from cluster.cli.project_options import KEY_FILE, key_option
+from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
 from cluster.runtime.clock import SystemClock
 from cluster.standins import agent
 from swoosh.client import Key
@@ -35,7 +35,7 @@ def newcomer(tmp_path, monkeypatch):
     for name in ("SWOOSH_ENDPOINTS", "SWOOSH_FOLDER", "SSH_CONNECTION"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
-    monkeypatch.setattr(known_clusters, "is_unserved", lambda _: True)
+    monkeypatch.setattr(known_clusters, "is_closed_local_port", lambda _: True)
     monkeypatch.chdir(tmp_path)
 
 
@@ -49,7 +49,7 @@ def key(tmp_path):
 
 @pytest.fixture
 def running(key):
-    with dev_record.claim() as record:
+    with dev_record.claim_dev_record() as record:
         record.publish(DEV, key)
         yield
 
@@ -59,9 +59,9 @@ def used(*words):
 
     @click.command()
     @key_option("A key", required=False)
-    @connected
+    @connection_options
     def command(connection, key):
-        return connection.endpoints, click.get_current_context().meta[KEY_FILE]
+        return connection.endpoints, click.get_current_context().meta[KEY_FILE_META_KEY]
 
     return command.main(words, standalone_mode=False)
 
@@ -83,7 +83,7 @@ def contents(folder):
 def test_a_command_without_options_uses_it_with_its_key(running, key):
     assert used() == (DEV, key)
     assert swoosh("open", "--print").stdout == f"{DEV[0]}/\n"
-    assert agent._dev_endpoint() == DEV[0]
+    assert agent._find_dev_endpoint() == DEV[0]
 
 
 def test_a_given_cluster_comes_first_and_does_not_get_the_key(running, key, monkeypatch):
@@ -102,11 +102,11 @@ def test_the_cluster_of_a_repository_comes_first(running, key, tmp_path):
 
 
 def test_a_node_on_the_default_port_comes_first_unless_it_is_its_own(key, monkeypatch):
-    monkeypatch.setattr(known_clusters, "is_unserved", lambda _: False)
-    with dev_record.claim() as record:
+    monkeypatch.setattr(known_clusters, "is_closed_local_port", lambda _: False)
+    with dev_record.claim_dev_record() as record:
         record.publish(DEV, key)
         assert used() == ((DEFAULT_ENDPOINT,), None)
-    with dev_record.claim() as record:
+    with dev_record.claim_dev_record() as record:
         record.publish((DEFAULT_ENDPOINT, *DEV), key)
         assert used() == ((DEFAULT_ENDPOINT, *DEV), key)
 
@@ -127,7 +127,7 @@ def test_a_command_of_an_agent_does_not_get_the_users_key(running, tmp_path, mon
 
 def test_the_record_of_a_killed_one_counts_nowhere(key):
     path = config_folder() / "@dev.toml"
-    with dev_record.claim() as record:
+    with dev_record.claim_dev_record() as record:
         record.publish(DEV, key)
         left = path.read_bytes()
     assert not path.exists()
@@ -137,15 +137,15 @@ def test_the_record_of_a_killed_one_counts_nowhere(key):
         assert "`swoosh dev` is not running" in swoosh(*words).stderr
     assert "known clusters: none" in swoosh("status", "--cluster", "other").stderr
     assert "start `swoosh dev`" in CliRunner().invoke(agent.main, env={"WHOOSH_API_BASE_URL": ""}).stderr
-    with dev_record.claim():
-        assert dev_record.running() is None
+    with dev_record.claim_dev_record():
+        assert dev_record.find_running_dev_cluster() is None
 
 
 # --- its files --------------------------------------------------------------------------------------------------------
 
 
 def test_a_second_one_is_refused_and_leaves_the_first_alone(running, key, tmp_path):
-    (dev_folder.folder_of(key) / "dev.pid").write_text("4711\n")
+    (dev_folder.get_cluster_folder(key) / "dev.pid").write_text("4711\n")
     refused = swoosh("dev", "--data", "second")
     assert refused.exit_code == 1 and f"running already at {DEV[0]}, as process 4711" in refused.stderr
     assert used() == (DEV, key) and not (tmp_path / "second").exists()
@@ -153,7 +153,7 @@ def test_a_second_one_is_refused_and_leaves_the_first_alone(running, key, tmp_pa
 
 @pytest.mark.parametrize("offset", [1, 3, 102])
 def test_a_named_port_that_is_in_use_is_refused(offset, tmp_path):
-    base = free_base_port(3)
+    base = find_free_base_port(3)
     with socket.create_server(("127.0.0.1", base + offset)):
         refused = swoosh("dev", "--port", base + 1, "--data", "new")
     assert refused.exit_code == 1 and f"another program uses port {base + offset}" in refused.stderr
@@ -162,9 +162,9 @@ def test_a_named_port_that_is_in_use_is_refused(offset, tmp_path):
 
 def test_a_default_port_that_is_in_use_is_replaced(tmp_path, monkeypatch):
     said = []
-    monkeypatch.setattr(node_ports, "is_taken", lambda address: address[1] == 8202)
-    dev_folder.prepare(tmp_path / "new", None, SystemClock(), said.append)
-    assert node_ports.ports_of(tmp_path / "new")[0] == 8111 and "port 8111, not 8101" in said[0]
+    monkeypatch.setattr(node_ports, "is_port_in_use", lambda address: address[1] == 8202)
+    dev_folder.prepare_cluster_folder(tmp_path / "new", None, SystemClock(), said.append)
+    assert node_ports.read_node_ports(tmp_path / "new")[0] == 8111 and "port 8111, not 8101" in said[0]
 
 
 @pytest.mark.parametrize("holds", ["notes", "a cluster of swoosh init"])
@@ -180,16 +180,16 @@ def test_a_folder_that_holds_something_else_is_left_as_it_is(holds, tmp_path):
 
 
 def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_named(tmp_path):
-    folder, first, second = tmp_path / "kept", free_base_port(3) + 1, free_base_port(3) + 1
+    folder, first, second = tmp_path / "kept", find_free_base_port(3) + 1, find_free_base_port(3) + 1
     (folder / ".swoosh-dev.draft" / "keys").mkdir(parents=True)  # of a start that was killed
 
     def port_after_start(port):
-        dev_folder.prepare(folder, port, SystemClock(), print)
-        return node_ports.ports_of(folder)[0]
+        dev_folder.prepare_cluster_folder(folder, port, SystemClock(), print)
+        return node_ports.read_node_ports(folder)[0]
 
     assert port_after_start(first) == first
     keys = {path: path.read_bytes() for pattern in ("*.pem", "*.key") for path in folder.rglob(pattern)}
-    assert dev_folder.users_key(folder) in keys and not [path for path in keys if path.stat().st_mode & 0o077]
+    assert dev_folder.get_user_key_path(folder) in keys and not [path for path in keys if path.stat().st_mode & 0o077]
     assert [port_after_start(port) for port in (None, second, None)] == [first, second, second]
     assert keys.items() <= contents(folder).items()
     with socket.create_server(("127.0.0.1", second)), pytest.raises(OSError, match="choose another one with --port"):
@@ -200,8 +200,8 @@ def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_n
 
 def test_only_throwaway_folders_that_nobody_uses_are_removed(tmp_path):
     Path("state/throwaway-killed/nodes").mkdir(parents=True)
-    with throwaway_folder(tmp_path / "state") as folder:
+    with create_throwaway_folder(tmp_path / "state") as folder:
         folder.mkdir()
-        assert remove_abandoned(tmp_path / "state") == 1
+        assert remove_abandoned_folders(tmp_path / "state") == 1
         assert list(Path("state").absolute().iterdir()) == [folder.parent]
     assert not folder.parent.exists()

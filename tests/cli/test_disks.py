@@ -4,20 +4,20 @@ import re
 
 import pytest
 
-from cluster.cli.disks import PARTS, print_disks
+from cluster.cli.disks import DISK_USAGE_PARTS, print_disk_table
 from cluster.storage.disk_usage import DiskCategory
 
-USED = dict(zip(PARTS, (3 << 40, 25 << 30, 3 << 29, 64 << 20, 0, 2_048, 1_023 << 10), strict=True))
+USED = dict(zip(DISK_USAGE_PARTS, (3 << 40, 25 << 30, 3 << 29, 64 << 20, 0, 2_048, 1_023 << 10), strict=True))
 UNKNOWN = {"used_bytes": None, "live_bytes": None, "free_bytes": 1 << 30, "trend": "unknown"}
 
 
 def rows(capsys, **reports):
-    print_disks(reports)
+    print_disk_table(reports)
     return [re.split(r"\s{2,}", line.strip()) for line in capsys.readouterr().out.splitlines() if line]
 
 
 def test_every_part_has_a_column(capsys):
-    assert tuple(DiskCategory) == PARTS
+    assert tuple(DiskCategory) == DISK_USAGE_PARTS
     head, measured, new = rows(capsys, n1={"disk": UNKNOWN | {"used_bytes": USED}}, n2={"disk": UNKNOWN}, old={})
     assert head[:3] == ["DISK OF", "RECORDS", "KEYS"]
     assert measured[:8] == ["n1", "3.0 TiB", "25 GiB", "1.5 GiB", "64 MiB", "0 KiB", "2.0 KiB", "1.0 MiB"]

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from cluster.agents.adapters.registry import AGENTS
+from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
 from cluster.agents.home import Home, Membership
 from cluster.agents.local import doctor, node_ports
 from swoosh.client import Key
@@ -29,7 +29,9 @@ class Machine(User):
         self.bin.mkdir()
         (self.bin / "git").symlink_to(shutil.which("git"))
         monkeypatch.setenv("PATH", str(self.bin))
-        for name in (name for agent in AGENTS.values() for name in (*agent.login_probe.variables, "GEMINI_CLI_HOME")):
+        for name in (
+            name for agent in ADAPTERS_BY_NAME.values() for name in (*agent.login_probe.variables, "GEMINI_CLI_HOME")
+        ):
             monkeypatch.delenv(name, raising=False)
 
     def install(self, name, script):
@@ -53,8 +55,8 @@ def read(done):
 
 @pytest.fixture
 def machine(tmp_path, monkeypatch):
-    monkeypatch.setattr(doctor, "is_taken", lambda _: False)
-    monkeypatch.setattr(doctor.resources, "shortage", lambda _: None)
+    monkeypatch.setattr(doctor, "is_port_in_use", lambda _: False)
+    monkeypatch.setattr(doctor.resources, "describe_disk_shortage", lambda _: None)
     return Machine(tmp_path, monkeypatch)
 
 
@@ -78,14 +80,18 @@ def test_logins_are_found_and_never_shown(machine):
     machine.agent("gemini")
     found = machine.examined()
     assert found["agents"].startswith("problem: none of the installed")
-    assert all(found[name].startswith("warning") and agent.login in found[name] for name, agent in AGENTS.items())
+    assert all(
+        found[name].startswith("warning") and agent.login in found[name] for name, agent in ADAPTERS_BY_NAME.items()
+    )
 
     for name, (_, status) in LOGINS.items():
         machine.agent(name, status)
     (machine.home_folder / ".gemini").mkdir(exist_ok=True)
     (machine.home_folder / ".gemini" / "oauth_creds.json").write_text(SECRET)
     found = machine.examined()
-    assert all(found[name].startswith("ok") and "1.2.3 (SWOOSH was tested with" in found[name] for name in AGENTS)
+    assert all(
+        found[name].startswith("ok") and "1.2.3 (SWOOSH was tested with" in found[name] for name in ADAPTERS_BY_NAME
+    )
 
 
 def test_one_ready_agent_is_enough(machine, monkeypatch):
@@ -98,7 +104,7 @@ def test_one_ready_agent_is_enough(machine, monkeypatch):
 
 
 def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
-    monkeypatch.setattr(doctor, "is_taken", node_ports.is_taken)
+    monkeypatch.setattr(doctor, "is_port_in_use", node_ports.is_port_in_use)
     home = Home(machine.top, machine.top / ".git" / "swoosh")
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"

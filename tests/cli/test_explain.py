@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.security.secret_files import Secret
+from cluster.security.secret_files import SecretString
 from swoosh import state
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.desk import KEYS
@@ -40,7 +40,7 @@ async def test_a_refusal_shows_the_state_hash(operator: Operator) -> None:
     found = (await operator.as_json("CONTROL_RESUMED", "--inputs", '{"reason": "x"}'))["CONTROL_RESUMED"]
     assert (found["outcome"], found["code"], found["against"]) == ("refused", "WRONG_PHASE", operator.desk.head())
     nowhere = (await operator.as_json(*PAUSE, "--project", "nobodys"))["CONTROL_PAUSED"]
-    assert (nowhere["code"], nowhere["against"]) == ("UNKNOWN_PROJECT", state.GENESIS_HASH)
+    assert (nowhere["code"], nowhere["against"]) == ("UNKNOWN_PROJECT", state.EMPTY_PROJECT_STATE_HASH)
 
 
 async def test_without_a_name_all_possible_transitions_are_tried(operator: Operator) -> None:
@@ -58,7 +58,7 @@ async def test_a_command_about_a_misspelt_project_is_refused(operator: Operator,
     inputs = ("--project", "@cluster", "--inputs", '{"project": "defualt", "before_index": 1}')
     done = await operator.run(command, "LEDGER_PRUNED", *inputs, "--key", key_file(tmp_path, "admin"))
     assert done.exit_code == 1 and "no project defualt exists" in done.stderr
-    operator.desk.config.read_tokens = (Secret("sesame"),)  # a proposal needs none
+    operator.desk.config.read_tokens = (SecretString("sesame"),)  # a proposal needs none
     right = [text.replace("defualt", "default") for text in inputs]
     done = await operator.run(command, "LEDGER_PRUNED", *right, "--key", key_file(tmp_path, "admin"))
     assert done.exit_code == 0, done.output

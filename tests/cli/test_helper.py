@@ -6,9 +6,16 @@ import asyncio
 
 import pytest
 
-from cluster.cli.queries import projects_of
-from cluster.worker.helper import AGAIN_SECONDS, REMIND_SECONDS, Helper, Service, Settings, _SharedStreamBoard
-from swoosh.client.transport import Reply
+from cluster.cli.queries import iter_project_rows
+from cluster.worker.helper import (
+    FAILURE_REMINDER_SECONDS,
+    SERVICE_RETRY_SECONDS,
+    Helper,
+    HelperService,
+    HelperSettings,
+    _SharedStreamBoard,
+)
+from swoosh.client.transport import HttpReply
 from tests.helpers.script import Asked, LeapClock, Script, client, refused, reply
 
 
@@ -19,7 +26,7 @@ class Over(Exception):
 async def test_a_cluster_without_a_leader_does_not_end_a_helper(monkeypatch: pytest.MonkeyPatch) -> None:
     script, clock, listed = Script(streams=[["event: gap", "data: {}", ""], Over()]), LeapClock(), list[float]()
 
-    def projects(_: Asked) -> Reply:
+    def projects(_: Asked) -> HttpReply:
         if clock.now < 10:
             return refused("NO_QUORUM", 503)
         listed.append(clock.now)
@@ -27,7 +34,7 @@ async def test_a_cluster_without_a_leader_does_not_end_a_helper(monkeypatch: pyt
 
     monkeypatch.setattr(script, "_state", projects)
     with pytest.raises(Over):
-        await Helper(client(script, budget=2, clock=clock), projects_of, Settings(), clock, print).run()
+        await Helper(client(script, budget=2, clock=clock), iter_project_rows, HelperSettings(), clock, print).run()
     assert len(listed) == 1
 
 
@@ -37,13 +44,13 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
     clock = LeapClock()
 
     async def broken(*_: object) -> None:
-        if clock.now > REMIND_SECONDS + AGAIN_SECONDS:
+        if clock.now > FAILURE_REMINDER_SECONDS + SERVICE_RETRY_SECONDS:
             raise asyncio.CancelledError
         raise RuntimeError if clock.now else LookupError("first")
 
-    monkeypatch.setattr("cluster.worker.helper._home_of_project", broken)
+    monkeypatch.setattr("cluster.worker.helper._open_project_repository", broken)
     asked = client(Script(), clock=clock)
-    helper = Helper(asked, projects_of, Settings(), clock, print)
+    helper = Helper(asked, iter_project_rows, HelperSettings(), clock, print)
     with pytest.raises(asyncio.CancelledError):
-        await helper._keep_serving(_SharedStreamBoard(asked, "p", helper.clock, print), Service.MERGING)
+        await helper._keep_serving(_SharedStreamBoard(asked, "p", helper.clock, print), HelperService.MERGING)
     assert capsys.readouterr().out.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]

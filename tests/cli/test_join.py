@@ -8,10 +8,10 @@ import pytest
 
 from cluster.agents.home import Home, Membership, find_home
 from cluster.agents.local import sharing
-from cluster.agents.local.invitation import Invitation
-from cluster.agents.local.membership import Join, join
-from cluster.agents.local.pinned_key import PinnedKey, endpoints_to_invite_to
-from cluster.security.key_tokens import token_for
+from cluster.agents.local.invitation import InvitationToken
+from cluster.agents.local.membership import JoinOptions, join_cluster
+from cluster.agents.local.pinned_key import PinnedKey, list_invitation_endpoints
+from cluster.security.key_tokens import create_read_token
 from swoosh.client import Key
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
@@ -81,7 +81,7 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
         agent.principal: name,
     }
     assert name == "claude-1-grace" and "invitation" not in (await team.admin("identity", "list")).stdout
-    secret = Invitation.parse(invitation).key.pem()
+    secret = InvitationToken.parse(invitation).key.pem()
     for path in filter(Path.is_file, home.folder.rglob("*")):
         assert invitation.encode() not in path.read_bytes() and secret != path.read_bytes()
     assert all(not path.stat().st_mode & 0o077 for path in (home.folder / "token", *home.folder.rglob("*.pem")))
@@ -123,9 +123,9 @@ async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team)
         home = await find_home(clone)
         assert home.membership().endpoints == (pinned,)
         warnings = []
-        await join(home, Join((f"https://localhost:{right.port}",), home.key()), warnings.append)
+        await join_cluster(home, JoinOptions((f"https://localhost:{right.port}",), home.key()), warnings.append)
         assert (home.membership().endpoints, warnings) == ((pinned.replace("127.0.0.1", "localhost"),), [])
-        await join(home, Join((team.url,), home.key()), warnings.append)
+        await join_cluster(home, JoinOptions((team.url,), home.key()), warnings.append)
         assert "now uses plain HTTP" in warnings[0] and pin_of(ours) in warnings[0]
 
 
@@ -173,8 +173,8 @@ async def test_only_an_admin_invites_and_only_to_a_project_that_exists(team, mon
 async def test_an_admin_joins_without_a_token_file(team):
     home, both = await find_home(team.clone("clone")), Key.generate()
     await team.admin("identity", "add", "pat", both.principal, "--role", "admin,operator")
-    await join(home._replace(remote="origin"), Join((team.url,), both, project="atlas"))
-    assert home.membership().read_token() == token_for(both, team.desk.cluster_id)
+    await join_cluster(home._replace(remote="origin"), JoinOptions((team.url,), both, project="atlas"))
+    assert home.membership().read_token() == create_read_token(both, team.desk.cluster_id)
 
 
 def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_name(tmp_path, monkeypatch):
@@ -182,10 +182,10 @@ def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_nam
     home, node = Home(tmp_path, tmp_path), "http://127.0.0.1:8101"
     (tmp_path / "cluster").mkdir()
     with pytest.raises(ValueError, match="start it with --listen ADDRESS"):
-        sharing.endpoints_for_others(home, [node])
+        sharing.list_external_endpoints(home, [node])
     (tmp_path / "listen").write_text("0.0.0.0\n")
-    assert endpoints_to_invite_to(home, [node]) == (f"https://{PinnedKey(home).pin()}@laptop:8101",)
-    assert sharing.local_endpoint(node, sharing.listen_address(home)) == node
-    assert sharing.local_endpoint(node, ip_address("::")) == "http://[::1]:8101"
-    assert sharing.node_variables(node, ip_address("::"))["SWOOSH_HTTP_LISTEN"] == "[::]:8101"
-    assert sharing.choose_address(home, "") is None and sharing.choose_address(home, None) is None
+    assert list_invitation_endpoints(home, [node]) == (f"https://{PinnedKey(home).compute_pin()}@laptop:8101",)
+    assert sharing.resolve_local_endpoint(node, sharing.read_listen_address(home)) == node
+    assert sharing.resolve_local_endpoint(node, ip_address("::")) == "http://[::1]:8101"
+    assert sharing.build_listen_variables(node, ip_address("::"))["SWOOSH_HTTP_LISTEN"] == "[::]:8101"
+    assert sharing.choose_listen_address(home, "") is None and sharing.choose_listen_address(home, None) is None

@@ -13,7 +13,7 @@ from cluster.integrity.earlier_state import ReplayedStep
 from cluster.node.look_back import LATEST, PastState
 from cluster.storage.history import LogMark
 from cluster.storage.kv import RocksKeyValue
-from swoosh.outcome import Change
+from swoosh.outcome import FieldChange
 from tests.cli.conftest import Operator
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.store_history import history, recorded
@@ -32,8 +32,8 @@ class Remembers:
         self, project: str, upto: LogMark, deadline: float, *, since: LogMark, steps_max: int
     ) -> PastState:
         self.asked += [since, upto]
-        first = (Change("Pause.Phase", "RUNNING", "PAUSED"), Change("Pause.Reason", "", "[b]r[/b]"))
-        second = (Change("Pause.Phase", "PAUSED", "RUNNING"),)
+        first = (FieldChange("Pause.Phase", "RUNNING", "PAUSED"), FieldChange("Pause.Reason", "", "[b]r[/b]"))
+        second = (FieldChange("Pause.Phase", "PAUSED", "RUNNING"),)
         told = [("CONTROL_PAUSED", "operator", first), ("CONTROL_RESUMED", "admin", second)]
         steps = [
             ReplayedStep(number, number, name, KEYS[who].principal, "", "2026-01-01T00:00:00.000+00:00#0", changes)

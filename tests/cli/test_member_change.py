@@ -7,7 +7,7 @@ from cluster import config
 from cluster.cli.cluster_directory import ClusterDirectory
 from cluster.cli.init import Plan, create
 from cluster.cli.member_change import change
-from cluster.config.editing import with_keys
+from cluster.config.editing import set_toml_keys
 from cluster.integrity import store_files
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
@@ -26,17 +26,19 @@ def files(tmp_path):
 
 def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
     old, key = files.path / "node-1", Key.generate()
-    (old / "tokens.age").write_bytes(secret_files.seal(b"reader", secret_files.recipients_in(old / "recipients.txt")))
-    file = files.config_of("node-1")
-    file.write_text(with_keys(file.read_text(), "http", {"read_tokens": "tokens.age"}))
+    (old / "tokens.age").write_bytes(
+        secret_files.encrypt_for_recipients(b"reader", secret_files.read_recipients_file(old / "recipients.txt"))
+    )
+    file = files.get_config_path("node-1")
+    file.write_text(set_toml_keys(file.read_text(), "http", {"read_tokens": "tokens.age"}))
     files.make_node("new", HTTP, key, like="node-1", members=MEMBERS)
-    made = config.load(files.config_of("new"), {})
+    made = config.load_config(files.get_config_path("new"), {})
     assert (made.read_tokens, made.members, made.file.http.listen) == (("reader",), MEMBERS, ":8080")
-    assert store_files.diagnose_store(made).rejoining and files.principal_of("new", HTTP) == key.principal
-    assert files.shared_secrets("new") == ["http.read_tokens"]
-    assert secret_files.Vault(files.path / "offline.key").open(made.key_path) == key.pem()
+    assert store_files.diagnose_store(made).rejoining and files.read_node_principal("new", HTTP) == key.principal
+    assert files.list_shared_secrets("new") == ["http.read_tokens"]
+    assert secret_files.Vault(files.path / "offline.key").decrypt_file(made.key_path) == key.pem()
     with pytest.raises(secret_files.SecretError):
-        secret_files.Vault(old / "age.key").open(made.key_path)
+        secret_files.Vault(old / "age.key").decrypt_file(made.key_path)
 
 
 def test_a_node_that_cannot_be_made_leaves_nothing(files):
@@ -48,7 +50,7 @@ def test_a_node_that_cannot_be_made_leaves_nothing(files):
 
 def test_an_inline_table_is_not_edited_wrongly():
     with pytest.raises(config.Misconfigured, match=r"below a line \[http\]"):
-        with_keys('http = {listen = ":1"}\n', "http", {"listen": ":2"})
+        set_toml_keys('http = {listen = ":1"}\n', "http", {"listen": ":2"})
 
 
 @pytest.mark.parametrize(

@@ -37,13 +37,13 @@ def test_an_invalid_policy_file_is_refused_with_its_name(policy: Path) -> None:
 def test_a_node_reads_the_policy_its_configuration_names(tmp_path: Path, policy: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     path = tmp_path / "c" / "node-1" / "swoosh.toml"
-    assert config.load(path, {}).policy.version == "built-in"
-    assert config.load(path, {"SWOOSH_POLICY_FILE": str(policy)}).policy.version == "2026-11-21"
+    assert config.load_config(path, {}).policy.version == "built-in"
+    assert config.load_config(path, {"SWOOSH_POLICY_FILE": str(policy)}).policy.version == "2026-11-21"
     path.write_text(path.read_text() + '\n[policy]\nfile = "../../policy.toml"\n')
-    assert config.load(path, {}).policy.version == "2026-11-21"
+    assert config.load_config(path, {}).policy.version == "2026-11-21"
     policy.write_text(POLICY.replace("{8,64}", "+"))
     with pytest.raises(config.Misconfigured, match="acme"):
-        config.load(path, {})
+        config.load_config(path, {})
 
 
 def test_a_scan_lists_places_and_its_exit_code_shows_the_result(tmp_path: Path, policy: Path) -> None:

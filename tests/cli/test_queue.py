@@ -93,4 +93,4 @@ async def test_the_log_says_who_did_what_to_a_task(operator, step):
     verdict = next(each for each in records if each["transition_name"] == "TASK_JUDGED")
     assert (verdict["signer_name"], verdict["tasks"]) == ("operator", ["parser"])
     del verdict["logged_inputs"]  # as statechart 4 has recorded it
-    assert log_entries.describe(verdict, {verdict["signer"]: "pat"}) == "pat gave a verdict on parser"
+    assert log_entries.describe_log_record(verdict, {verdict["signer"]: "pat"}) == "pat gave a verdict on parser"

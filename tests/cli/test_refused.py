@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.security.secret_files import write_private
+from cluster.security.secret_files import write_private_file
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh
 
@@ -35,6 +35,6 @@ def test_a_command_that_cannot_work_says_why(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "text").write_text("hello")
-    write_private(tmp_path / "key.pem", Key.generate().pem())
+    write_private_file(tmp_path / "key.pem", Key.generate().pem())
     done = swoosh(*command.split())
     assert done.exit_code == code and reason in done.output

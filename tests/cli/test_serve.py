@@ -33,9 +33,9 @@ def member(tmp_path: Path) -> Path:
     return tmp_path / "c" / "node-2"
 
 
-def refusal(*arguments: str) -> exits.Stopped:
+def refusal(*arguments: str) -> exits.FatalExit:
     """How the process would end."""
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
         main(["serve", *arguments], standalone_mode=False)
     return stop.value
 
@@ -50,7 +50,7 @@ def test_a_misspelt_statechart_is_named_in_one_line(home: Path, monkeypatch: pyt
 def test_a_missing_certificate_authority_is_named(home: Path) -> None:
     (home / "ca.crt").unlink()
     with pytest.raises(config.Misconfigured, match=r"peer\.certificates: .*ca\.crt"):
-        config.load(home / "swoosh.toml", {}).credentials()
+        config.load_config(home / "swoosh.toml", {}).load_peer_credentials()
 
 
 @pytest.mark.parametrize("missing", ["age.key", "ca.crt", "node.pem.age"])
@@ -71,7 +71,7 @@ def test_a_store_that_cannot_be_read_for_another_reason_than_damage_is_replaced_
     member: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: Any) -> Any:
-        exits.fatal(ExitCode.DISK, "store read failed")
+        exits.exit_fatally(ExitCode.DISK, "store read failed")
 
     monkeypatch.setattr(verify, "verify_store", fail)
     before = sorted(member.iterdir())
@@ -92,10 +92,10 @@ def test_a_missing_data_directory_gets_no_new_store(member: Path) -> None:
 
 def test_a_node_that_keeps_no_history_removes_what_it_has(home: Path) -> None:
     file = home / "swoosh.toml"
-    held = serve._history(config.load(file))
+    held = serve._open_or_remove_history(config.load_config(file))
     assert held is not None and held.parts()
     file.write_text(file.read_text() + "\n[history]\nkeep_mib = 0\n")
-    assert serve._history(config.load(file)) is None and not (home / "history").exists()
+    assert serve._open_or_remove_history(config.load_config(file)) is None and not (home / "history").exists()
 
 
 async def test_a_host_name_that_is_not_resolved_yet_lets_the_unit_try_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -103,8 +103,8 @@ async def test_a_host_name_that_is_not_resolved_yet_lets_the_unit_try_again(monk
         raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
-        await serve._bind(_listen("node-1.example"), ("node-1.example", 8101))
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
+        await serve._bind_or_exit(_listen("node-1.example"), ("node-1.example", 8101))
     assert stop.value.code is ExitCode.UNAVAILABLE
     assert stop.value.reason == "cannot listen on node-1.example:8101: Temporary failure in name resolution"
 

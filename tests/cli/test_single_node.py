@@ -10,8 +10,8 @@ from click.testing import CliRunner
 
 from cluster import config
 from cluster.cli import main, single_node
-from cluster.cli.single_node import HOME, MAKING, NotMade
-from cluster.config import Config, Misconfigured
+from cluster.cli.single_node import CLUSTER_FOLDER_NAME, DRAFT_FOLDER_NAME, SingleNodeNotCreated
+from cluster.config import Misconfigured, NodeConfig
 from cluster.integrity import store_files
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock
@@ -32,9 +32,9 @@ class Place:
         for name, value in variables.items():
             self._monkeypatch.setenv(name, value)
 
-    def start(self) -> Config:
+    def start(self) -> NodeConfig:
         """As far as `serve` has a configuration."""
-        return single_node.settings(ManualClock(), SystemEntropy())
+        return single_node.load_or_create_config(ManualClock(), SystemEntropy())
 
 
 @pytest.fixture
@@ -45,15 +45,15 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Place:
 
 def test_later_starts_use_the_files_of_the_first_one(place: Place) -> None:
     first = place.start()
-    assert first.genesis().nodes == ("node-1",) and not first.genesis().insecure
+    assert first.load_genesis().nodes == ("node-1",) and not first.load_genesis().insecure
     assert first.http == ("", 8080), "on every address, as Go has it"
     assert first.snapshots_path == place.snapshots
     assert store_files.diagnose_store(first).exit_code is None
-    assert (place.data / HOME / "keys" / "proposer.pem").exists()
+    assert (place.data / CLUSTER_FOLDER_NAME / "keys" / "proposer.pem").exists()
     place.says(SWOOSH_LISTEN_ADDR="127.0.0.1:9000")
     again = place.start()
     assert (again.cluster_id, again.http) == (first.cluster_id, ("127.0.0.1", 9000))
-    assert again.node_key() is not None and again.credentials() is not None
+    assert again.load_node_key() is not None and again.load_peer_credentials() is not None
     assert "made now" in first.notices[-1] and "as it was made" in again.notices[-1]
 
 
@@ -72,7 +72,7 @@ def test_the_first_start_makes_a_normal_cluster(place: Place, monkeypatch: pytes
     made = place.start()
     for name in ("SWOOSH_LISTEN_ADDR", "SWOOSH_WAL_DIR", "SWOOSH_SNAPSHOT_DIR"):
         monkeypatch.delenv(name)
-    by_file = config.load(place.data / HOME / "node-1" / "swoosh.toml")
+    by_file = config.load_config(place.data / CLUSTER_FOLDER_NAME / "node-1" / "swoosh.toml")
     assert (by_file.store_path, by_file.cluster_id) == (made.store_path, made.cluster_id)
     assert by_file.http == ("127.0.0.1", 8080), "nobody but this machine, unless it is asked for"
 
@@ -85,16 +85,16 @@ def test_relative_paths_start_at_the_working_directory(
     (tmp_path / "wal" / "snapshots").mkdir(parents=True)
     (tmp_path / "wal" / "lost+found").mkdir()
     made = place.start()
-    assert made.store_path == place.data / HOME / "node-1" / "store"
+    assert made.store_path == place.data / CLUSTER_FOLDER_NAME / "node-1" / "store"
     assert place.start().snapshots_path == place.data / "snapshots"
 
 
 def test_an_interrupted_first_start_is_repeated(place: Place) -> None:
-    (place.data / MAKING / "keys").mkdir(parents=True)
-    (place.data / MAKING / "keys" / "admin.pem").write_text("half")
+    (place.data / DRAFT_FOLDER_NAME / "keys").mkdir(parents=True)
+    (place.data / DRAFT_FOLDER_NAME / "keys" / "admin.pem").write_text("half")
     made = place.start()
     assert store_files.diagnose_store(made).exit_code is None
-    assert not (place.data / MAKING).exists()
+    assert not (place.data / DRAFT_FOLDER_NAME).exists()
 
 
 def test_a_lost_store_is_not_created_again(place: Place) -> None:
@@ -108,7 +108,7 @@ def test_a_lost_store_is_not_created_again(place: Place) -> None:
 def test_an_empty_volume_is_noticed(place: Place) -> None:
     made = place.start()
     shutil.rmtree(place.data)
-    with pytest.raises(NotMade, match=r"group-of-one is not there, but .*group-of-one\.id is"):
+    with pytest.raises(SingleNodeNotCreated, match=r"group-of-one is not there, but .*group-of-one\.id is"):
         place.start()
     assert not made.store_path.exists()
 
@@ -118,30 +118,30 @@ def test_existing_files_are_kept_and_named(place: Place, tmp_path: Path, left: s
     file = tmp_path / left
     file.parent.mkdir(parents=True)
     file.write_text("somebody's")
-    with pytest.raises(NotMade, match=file.parent.name):
+    with pytest.raises(SingleNodeNotCreated, match=file.parent.name):
         place.start()
     assert file.read_text() == "somebody's"
-    assert not (place.data / HOME).exists()
+    assert not (place.data / CLUSTER_FOLDER_NAME).exists()
 
 
 def test_a_directory_that_cannot_be_made_is_named(place: Place, tmp_path: Path) -> None:
     (tmp_path / "wal").write_text("a file")
-    with pytest.raises(NotMade, match=r"cannot be created: .*wal"):
+    with pytest.raises(SingleNodeNotCreated, match=r"cannot be created: .*wal"):
         place.start()
 
 
 def test_unsigned_proposals_need_an_insecure_cluster(place: Place) -> None:
     place.says(SWOOSH_INSECURE_SIGNERS="0")
-    assert not place.start().genesis().insecure
+    assert not place.start().load_genesis().insecure
     place.says(SWOOSH_INSECURE_SIGNERS="1")
     later = place.start()
-    assert not later.genesis().insecure
+    assert not later.load_genesis().insecure
     assert "made without it" in later.notices[-1]
 
 
 def test_unsigned_proposals_are_accepted_if_the_first_start_allowed_them(place: Place) -> None:
     place.says(SWOOSH_INSECURE_SIGNERS="1")
-    assert place.start().genesis().insecure
+    assert place.start().load_genesis().insecure
     assert not any("INSECURE" in notice for notice in place.start().notices)
 
 
@@ -164,10 +164,10 @@ def test_a_bad_setting_is_named_and_no_files_are_made(place: Place, variables: d
 def test_without_a_configuration_serve_says_what_it_needs(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("SWOOSH_LISTEN_ADDR", "SWOOSH_WAL_DIR", "SWOOSH_SNAPSHOT_DIR"):
         monkeypatch.delenv(name, raising=False)
-    with exits.raised():
+    with exits.raise_instead_of_exiting():
         try:
             done = CliRunner().invoke(main, ["serve"], standalone_mode=False, catch_exceptions=False)
-        except exits.Stopped as stop:
+        except exits.FatalExit as stop:
             assert stop.code is ExitCode.MISCONFIGURED and "give --config FILE" in stop.reason
         else:
             pytest.fail(f"it ended with {done.exit_code}")

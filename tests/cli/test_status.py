@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.cli.inspect import Report, combined, known_members, survey
+from cluster.cli.inspect import HealthReport, fetch_member_reports, merge_member_reports, survey_endpoints
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening, typed
 
@@ -13,9 +13,9 @@ async def test_one_node_tells_about_all_members() -> None:
     desk = Desk()
     desk.raft.down = {"n3"}
     async with listening(desk) as endpoint:
-        assert set((await known_members([endpoint], 5.0))[0]) == {"n1", "n2", "n3"}
-        found = await survey([endpoint], 5.0)
-    assert list(found.reports) == ["n1"] and found.unreachable == ["n3"]
+        assert set((await fetch_member_reports([endpoint], 5.0))[0]) == {"n1", "n2", "n3"}
+        found = await survey_endpoints([endpoint], 5.0)
+    assert list(found.reports) == ["n1"] and found.unreachable_members == ["n3"]
 
 
 async def test_what_members_know_of_each_other_needs_the_token(tmp_path: Path) -> None:
@@ -30,16 +30,16 @@ async def test_what_members_know_of_each_other_needs_the_token(tmp_path: Path) -
 
 
 def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
-    well: Report = {"role": "follower", "trouble": None}
-    away: Report = {"role": "unknown", "trouble": "does not answer"}
+    well: HealthReport = {"role": "follower", "trouble": None}
+    away: HealthReport = {"role": "unknown", "trouble": "does not answer"}
     found = {"n1": {"n1": well, "n2": well, "n3": well}, "n2": {"n1": well, "n2": well, "n3": away}}
-    assert {member: row["trouble"] for member, row in combined(found).items()} == {
+    assert {member: row["trouble"] for member, row in merge_member_reports(found).items()} == {
         "n1": None,
         "n2": None,
         "n3": "n2 cannot reach it",
     }
-    assert combined({"n2": found["n2"]})["n3"]["trouble"] == "does not answer"
-    assert combined({}) == {}
+    assert merge_member_reports({"n2": found["n2"]})["n3"]["trouble"] == "does not answer"
+    assert merge_member_reports({}) == {}
 
 
 async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() -> None:
@@ -47,8 +47,8 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
     removed.greetings.is_removed, removed.raft.down = True, {"n2", "n3"}
     async with listening(member) as first, listening(removed) as second:
         alone = await typed("status", "--endpoint", second)
-        members, _ = await known_members([second], 5.0)
-        kept = (await survey([first], 5.0)).without_removed()
+        members, _ = await fetch_member_reports([second], 5.0)
+        kept = (await survey_endpoints([first], 5.0)).exclude_removed_members()
     assert "n1 was removed from the cluster" in alone.stderr and "n2" not in alone.stdout
     assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
 

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from cluster.agents.policy.reports.report import RunRecord
-from cluster.agents.runner.status import Activity, AgentStatus
-from cluster.cli.summary import Terminal, summary
+from cluster.agents.runner.status import AgentActivity, AgentStatus
+from cluster.cli.summary import TerminalDisplay, render_live_summary
 from swoosh.state import BoardTask, Budget, ProjectUsage, TaskRules, Usage, UsageTotal, Wait
 
 ASKED = BoardTask("", state="STUCK", wait=Wait("question", "[/bold] which\x1b[2J one?"))
@@ -22,13 +22,13 @@ class Tty(io.StringIO):
 
 def drawn(agents, record=RECORD):
     console = Console(file=io.StringIO(), width=70)
-    console.print(summary(record, agents, 90.0, 24, 0))
+    console.print(render_live_summary(record, agents, 90.0, 24, 0))
     return console.file.getvalue().splitlines()[1:]
 
 
 def test_it_shows_who_does_what_as_plain_text():
-    working = AgentStatus("claude-1", Activity.WORKING, 0.0, "parser", "[red]edit\x07\n" + "x" * 200)
-    lines = drawn([working, AgentStatus("claude-review-1", Activity.IDLE, 80.0)])
+    working = AgentStatus("claude-1", AgentActivity.WORKING, 0.0, "parser", "[red]edit\x07\n" + "x" * 200)
+    lines = drawn([working, AgentStatus("claude-review-1", AgentActivity.IDLE, 80.0)])
     assert lines[0].startswith("claude-1         working  90 s  parser  [red]edit") and lines[0].endswith("…")
     assert lines[1].split() == ["claude-review-1", "idle", "10", "s"]
     assert lines[2:4] == ["Tasks: 1 stuck", "Needs you: docs: the agent asks: [/bold] which one?"]
@@ -43,8 +43,8 @@ def test_it_shows_the_usage_and_a_spent_budget():
 
 
 def test_of_many_agents_it_shows_the_busy_ones():
-    idle = [AgentStatus(f"claude-{number}", Activity.IDLE, 0.0) for number in range(99)]
-    lines = drawn([*idle, AgentStatus("last", Activity.WORKING, 0.0, "parser")])
+    idle = [AgentStatus(f"claude-{number}", AgentActivity.IDLE, 0.0) for number in range(99)]
+    lines = drawn([*idle, AgentStatus("last", AgentActivity.WORKING, 0.0, "parser")])
     assert len(lines) < 16 and any(line.startswith("last") for line in lines)
     assert "and 91 more agents: 91 idle" in lines
 
@@ -52,10 +52,10 @@ def test_of_many_agents_it_shows_the_busy_ones():
 def test_a_summary_that_fails_leaves_plain_lines(monkeypatch):
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setattr(sys, "stderr", Tty())
-    terminal = Terminal(live=True)
+    terminal = TerminalDisplay(live=True)
     terminal.show(RECORD, [], 0.0)
     assert "Tasks: 1 stuck" in sys.stderr.getvalue()
-    monkeypatch.setattr("cluster.cli.summary.summary", lambda *_: 1 // 0)
+    monkeypatch.setattr("cluster.cli.summary.render_live_summary", lambda *_: 1 // 0)
     terminal.show(RECORD, [], 0.0)
     terminal.say("parser is merged")
     assert "summary is switched off" in sys.stderr.getvalue() and sys.stderr.getvalue().endswith("parser is merged\n")

@@ -6,7 +6,7 @@ from typing import Any
 
 from rich.console import Console
 
-from cluster.cli.top import DOWN, ENTER, ESCAPE, News, View, frame, keys_in
+from cluster.cli.top import DOWN, ENTER, ESCAPE, ClusterOverview, TopViewState, render_frame, split_key_presses
 from tests.cli.conftest import Operator
 
 
@@ -29,55 +29,55 @@ REFUSAL = {
 }
 
 
-def news() -> News:
-    return News(projects=[row("atlas", 1), row("borealis", 3), row("cassini", 2)], refusals=[REFUSAL])
+def news() -> ClusterOverview:
+    return ClusterOverview(projects=[row("atlas", 1), row("borealis", 3), row("cassini", 2)], refusals=[REFUSAL])
 
 
-def drawn(view: View, of: News) -> str:
+def drawn(view: TopViewState, of: ClusterOverview) -> str:
     console = Console(width=120, force_terminal=False)
     with console.capture() as captured:
-        console.print(frame(view, of, 40))
+        console.print(render_frame(view, of, 40))
     return captured.get()
 
 
-def press(view: View, typed: str) -> str:
-    for key in keys_in(typed):
-        view.press(key, news())
+def press(view: TopViewState, typed: str) -> str:
+    for key in split_key_presses(typed):
+        view.handle_key_press(key, news())
     return drawn(view, news())
 
 
 def test_keys_choose_filter_sort_and_open() -> None:
-    view = View()
-    assert [each["project"] for each in view.rows(news())] == ["atlas", "borealis", "cassini"]
+    view = TopViewState()
+    assert [each["project"] for each in view.list_visible_projects(news())] == ["atlas", "borealis", "cassini"]
     assert "License" in press(view, DOWN + ENTER) and view.opened == "borealis"
     assert "License" not in press(view, ESCAPE)
     press(view, "s")
-    assert [each["project"] for each in view.rows(news())] == ["borealis", "cassini", "atlas"]
+    assert [each["project"] for each in view.list_visible_projects(news())] == ["borealis", "cassini", "atlas"]
     press(view, "/ss\n")
-    assert [each["project"] for each in view.rows(news())] == ["cassini"]
+    assert [each["project"] for each in view.list_visible_projects(news())] == ["cassini"]
     press(view, "q")
     assert view.over
 
 
 def test_a_q_in_a_filter_is_a_letter() -> None:
-    view = View()
+    view = TopViewState()
     press(view, "/q")
     assert (view.search, view.over) == ("q", False)
 
 
 def test_arrows_work_in_every_terminal_and_keys_without_a_meaning_do_nothing() -> None:
-    view, page_up = View(), "\x1b[5~"
+    view, page_up = TopViewState(), "\x1b[5~"
     assert "License" in press(view, "\x1bOB" + ENTER + page_up) and view.opened == "borealis"
     press(view, ESCAPE + "/" + page_up)
     assert view.search == ""
 
 
 def test_texts_of_callers_stay_text_and_an_old_picture_says_so() -> None:
-    shown = drawn(View(), news())
+    shown = drawn(TopViewState(), news())
     assert "[red]a text" in shown and "\x1b" not in shown
     silent = news()
     silent.trouble = "no node answered"
-    assert drawn(View(), silent).startswith("No answer  no node answered")
+    assert drawn(TopViewState(), silent).startswith("No answer  no node answered")
 
 
 async def test_without_a_terminal_it_prints_once(operator: Operator) -> None:

@@ -12,19 +12,19 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.agents.home import Home, Membership, find_home
-from cluster.agents.local.membership import Join, join
-from cluster.agents.local.monitor import Log, Monitor
+from cluster.agents.local.membership import JoinOptions, join_cluster
+from cluster.agents.local.monitor import RunLog, RunMonitor
 from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import check_new_base
-from cluster.agents.local.trial import find_checks
+from cluster.agents.local.trial import detect_test_commands
 from cluster.agents.names import try_lock
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.reports.report import RunRecord
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
-from cluster.runtime.together import end_in_order
+from cluster.runtime.together import run_and_cancel_in_order
 from swoosh.client import Board, Key, Unavailable
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
@@ -51,7 +51,10 @@ async def test_repositories_have_different_ports_also_if_only_one_is_up(
 
 
 async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) -> None:
-    answers: list[Seen | Unavailable] = [Unavailable("-"), Seen(TaskRules(), {"parser": BoardTask("Write it")})]
+    answers: list[BoardSnapshot | Unavailable] = [
+        Unavailable("-"),
+        BoardSnapshot(TaskRules(), {"parser": BoardTask("Write it")}),
+    ]
     said = list[str]()
 
     class Shaky(Board):
@@ -60,16 +63,16 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
                 yield
                 await asyncio.sleep(0)
 
-        async def snapshot(self) -> Snapshot:
+        async def snapshot(self) -> FullBoardSnapshot:
             answer = answers.pop(0)
             if isinstance(answer, Unavailable):
                 raise answer
-            return Snapshot(answer, MergeQueue(), ProjectUsage())
+            return FullBoardSnapshot(answer, MergeQueue(), ProjectUsage())
 
     home, clock = Home(tmp_path, tmp_path / "gone"), ManualClock()  # neither log nor record can be written
     record = RunRecord(project=PROJECT, as_of_ms=0, rules=TaskRules(), tasks={})
-    log = Log(home, SimpleNamespace(say=said.append), clock)
-    await Monitor(home, Shaky(sdk(World(), "op"), PROJECT), record, log, clock, list).follow_board()
+    log = RunLog(home, SimpleNamespace(say=said.append), clock)
+    await RunMonitor(home, Shaky(sdk(World(), "op"), PROJECT), record, log, clock, list).follow_board()
     assert said == ["new task parser: Write it"]
 
 
@@ -78,22 +81,24 @@ async def test_a_cluster_of_its_own_is_left_only_by_moving_it_away(tmp_path: Pat
     home.join(Membership(("http://127.0.0.1:9",), "atlas"), key)
     (home.folder / "cluster").mkdir()
     with pytest.raises(ValueError, match=r"move .*/atlas/.git/swoosh to a safe place, with all tasks"):
-        await join(home, Join(("http://127.0.0.1:9",), key))
+        await join_cluster(home, JoinOptions(("http://127.0.0.1:9",), key))
 
 
 async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_path: Path) -> None:
-    atlas, rules = Repository(tmp_path / "atlas"), TaskRules("main", TARGET)
+    atlas, rules = Repository(tmp_path / "atlas"), TaskRules("main", DEFAULT_TARGET_BRANCH)
     atlas.commit({"readme": "hello"})
     atlas.git("branch", "release")
     home = await find_home(atlas.path)
     await check_new_base(home, rules, "release")
     atlas.commit({"half": "a thought"})
-    atlas.git("branch", TARGET)
-    with pytest.raises(ValueError, match=f"has 1 commits that release lacks.*: git branch -m {TARGET} OLD-NAME"):
+    atlas.git("branch", DEFAULT_TARGET_BRANCH)
+    with pytest.raises(
+        ValueError, match=f"has 1 commits that release lacks.*: git branch -m {DEFAULT_TARGET_BRANCH} OLD-NAME"
+    ):
         await check_new_base(home, rules, "release")
     atlas.git("branch", "--move", "main", "trunk")
     await check_new_base(home, rules, "trunk")
-    atlas.git("branch", "--move", TARGET, "old")
+    atlas.git("branch", "--move", DEFAULT_TARGET_BRANCH, "old")
     await check_new_base(home, rules, "release")
 
 
@@ -101,7 +106,7 @@ async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> Non
     atlas = Repository(tmp_path / "atlas")
     commit = atlas.commit({"tests/test_parser.py": "", "justfile/readme": "test:\n"})
     (atlas.path / "Makefile").write_text("test:\n")
-    (found,) = await find_checks(await find_home(atlas.path), commit)
+    (found,) = await detect_test_commands(await find_home(atlas.path), commit)
     assert (found.command, found.source) == ("python3 -m pytest", "tests/test_parser.py")
 
 
@@ -121,5 +126,5 @@ async def test_parts_are_stopped_one_after_the_other_and_the_first_error_is_rais
         raise KeyError("merger")
 
     with pytest.raises(KeyError):
-        await end_in_order(part("agents", 50), broken(), part("nodes", 0))
+        await run_and_cancel_in_order(part("agents", 50), broken(), part("nodes", 0))
     assert stopped == ["agents", "nodes"]

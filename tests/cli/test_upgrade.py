@@ -10,7 +10,7 @@ from click.testing import Result
 
 from chaos.workload.solo import next_build, next_chart, the_chart
 from cluster.cli import propose, upgrade
-from cluster.cli.inspect import Survey
+from cluster.cli.inspect import ClusterSurvey
 from cluster.http.health import VERSION
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh
@@ -40,8 +40,8 @@ def told(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What the nodes report, to the command of a version that has the new chart."""
     reports: list[dict[str, Any]] = []
 
-    async def survey(connection: Any) -> Survey:
-        return Survey({each["node"]: each for each in reports}, {})
+    async def survey(connection: Any) -> ClusterSurvey:
+        return ClusterSurvey({each["node"]: each for each in reports}, {})
 
     monkeypatch.setattr(upgrade, "survey_cluster", survey)
     monkeypatch.setattr(upgrade, "packaged_chart", next_build)
@@ -102,8 +102,8 @@ def test_an_activation_can_wait_until_every_node_has_the_chart(
         sent.append(inputs)
 
     monkeypatch.setattr(upgrade, "SystemClock", Clock)
-    monkeypatch.setattr(propose, "submit", submit)
-    monkeypatch.setattr(propose, "report", lambda connection, outcome: None)
+    monkeypatch.setattr(propose, "submit_proposal", submit)
+    monkeypatch.setattr(propose, "report_outcome", lambda connection, outcome: None)
     admin = tmp_path / "admin.pem"
     admin.write_bytes(Key.generate().pem())
     done = swoosh("upgrade", "activate", "--wait", "--key", admin)

@@ -11,9 +11,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swoosh import canonical
-from swoosh.client.additions import KEY_PREFIX, Amended, Call, Place, amend, key_of, place_of
+from swoosh.client.additions import (
+    SHIM_KEY_PREFIX,
+    AmendedRequest,
+    OriginalRequest,
+    Place,
+    amend_request,
+    derive_idempotency_key,
+    locate_added_fields,
+)
 from swoosh.hlc import HLC
-from swoosh.proposal import HEADERS, decode, idem_key, normal
+from swoosh.proposal import FIELD_HEADERS, decode_proposal, normalize_proposal, validate_idem_key
 
 OWN = {"idem_key": "shim:1", "hlc": "2026-01-01T00:00:00.000+00:00#1", "window_id": "W-9"}
 JSON = {"Content-Type": "application/json"}
@@ -34,9 +42,9 @@ def own(member: str) -> str:
     return OWN[member]
 
 
-def amended(path: str, body: Any, headers: Mapping[str, str] | None = None) -> Amended:
+def amended(path: str, body: Any, headers: Mapping[str, str] | None = None) -> AmendedRequest:
     sent = body if isinstance(body, bytes) else json.dumps(body).encode()
-    return amend(Call(path, {**JSON, **(headers or {})}, sent), own)
+    return amend_request(OriginalRequest(path, {**JSON, **(headers or {})}, sent), own)
 
 
 def document(body: bytes) -> dict[str, Any]:
@@ -61,7 +69,7 @@ def document(body: bytes) -> dict[str, Any]:
     ],
 )
 def test_each_route_gets_added_values_in_one_place(path: str, place: Place) -> None:
-    assert place_of(path) is place
+    assert locate_added_fields(path) is place
     found = amended(path, {"agent_id": "ada"})
     assert bool(found.headers) is (place is Place.HEADERS)
     assert (found.body != b'{"agent_id": "ada"}') is (path == "/transition")
@@ -70,12 +78,12 @@ def test_each_route_gets_added_values_in_one_place(path: str, place: Place) -> N
 # --- headers ----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("name", [name.swapcase() for names in HEADERS.values() for name in names])
+@pytest.mark.parametrize("name", [name.swapcase() for names in FIELD_HEADERS.values() for name in names])
 def test_headers_set_by_the_caller_are_kept_in_any_spelling(name: str) -> None:
-    [member] = [member for member, names in HEADERS.items() if name.swapcase() in names]
+    [member] = [member for member, names in FIELD_HEADERS.items() if name.swapcase() in names]
     found = amended("/api/v1/tasks/ingest", {}, {name: "his own"})
-    assert member not in found.own and HEADERS[member][0] not in found.headers
-    assert set(found.own) == set(HEADERS) - {member}
+    assert member not in found.own and FIELD_HEADERS[member][0] not in found.headers
+    assert set(found.own) == set(FIELD_HEADERS) - {member}
 
 
 # --- a proposal -------------------------------------------------------------------------------------------------------
@@ -83,12 +91,12 @@ def test_headers_set_by_the_caller_are_kept_in_any_spelling(name: str) -> None:
 
 def test_an_unsigned_proposal_is_completed() -> None:
     found = document(amended("/transition", PROPOSAL).body)
-    assert found.pop("idem_key").startswith(KEY_PREFIX)
+    assert found.pop("idem_key").startswith(SHIM_KEY_PREFIX)
     assert found == {**PROPOSAL, "hlc": OWN["hlc"], "window_id": OWN["window_id"]}
 
 
 def test_a_completed_proposal_is_accepted_by_the_machine() -> None:
-    form = normal(decode(canonical.encode(document(amended("/transition", PROPOSAL).body))))
+    form = normalize_proposal(decode_proposal(canonical.encode(document(amended("/transition", PROPOSAL).body))))
     assert form.hlc == HLC.parse(OWN["hlc"]) and form.window_id == OWN["window_id"]
 
 
@@ -96,7 +104,7 @@ def test_an_empty_text_counts_as_a_missing_value() -> None:
     body = {**PROPOSAL, "idem_key": "", "hlc": "", "window_id": ""}
     found = amended("/transition", body)
     assert set(found.own) == {"idem_key", "hlc", "window_id"}
-    assert document(found.body)["idem_key"] == key_of(PROPOSAL)
+    assert document(found.body)["idem_key"] == derive_idempotency_key(PROPOSAL)
 
 
 def test_a_header_is_copied_into_the_body() -> None:
@@ -113,7 +121,7 @@ def test_members_with_a_value_are_not_changed(body: dict[str, Any]) -> None:
     assert {name: value for name, value in after.items() if body.get(name) not in (None, "")} == {
         name: value for name, value in body.items() if value not in (None, "")
     }
-    assert set(after) - set(body) <= set(HEADERS)
+    assert set(after) - set(body) <= set(FIELD_HEADERS)
     if body.get("signature") is not None:
         assert found.body == before
 
@@ -121,7 +129,7 @@ def test_members_with_a_value_are_not_changed(body: dict[str, Any]) -> None:
 @given(DOCUMENTS)
 def test_a_complete_proposal_stays_unchanged_to_the_byte(body: dict[str, Any]) -> None:
     once = amended("/transition", body)
-    assert amended("/transition", once.body) == Amended({}, once.body, {})
+    assert amended("/transition", once.body) == AmendedRequest({}, once.body, {})
 
 
 @pytest.mark.parametrize(
@@ -139,7 +147,7 @@ def test_a_complete_proposal_stays_unchanged_to_the_byte(body: dict[str, Any]) -
     ids=lambda body: body[:20].decode("utf-8", "replace"),
 )
 def test_signed_and_malformed_bodies_are_not_changed(body: bytes) -> None:
-    assert amended("/transition", body) == Amended({}, body, {})
+    assert amended("/transition", body) == AmendedRequest({}, body, {})
 
 
 def test_a_body_with_its_signature_in_a_header_is_not_changed() -> None:
@@ -153,14 +161,14 @@ def test_a_body_with_its_signature_in_a_header_is_not_changed() -> None:
 @given(st.permutations(list(PROPOSAL)), TEXTS, TEXTS)
 def test_the_same_proposal_always_gets_the_same_key(order: list[str], hlc: str, window: str) -> None:
     again = {name: PROPOSAL[name] for name in order} | {"hlc": hlc, "window_id": window, "idem_key": ""}
-    assert key_of(again) == key_of(PROPOSAL)
-    assert idem_key(key_of(again)), "and the machine takes it for a key"
+    assert derive_idempotency_key(again) == derive_idempotency_key(PROPOSAL)
+    assert validate_idem_key(derive_idempotency_key(again)), "and the machine takes it for a key"
 
 
 @given(st.sampled_from(sorted(PROPOSAL)), TEXTS)
 def test_another_proposal_gets_another_key(name: str, value: str) -> None:
     other = {**PROPOSAL, name: [value] if name == "evidence" else value}
-    assert (key_of(other) == key_of(PROPOSAL)) is (other == PROPOSAL)
+    assert (derive_idempotency_key(other) == derive_idempotency_key(PROPOSAL)) is (other == PROPOSAL)
 
 
 def test_a_proposal_decided_on_genesis_is_another_one_with_each_call() -> None:
@@ -168,7 +176,7 @@ def test_a_proposal_decided_on_genesis_is_another_one_with_each_call() -> None:
     body = json.dumps([{**PROPOSAL, "current_state_hash": "genesis"}] * 2).encode()
 
     def keys(call: str) -> list[str]:
-        found = amend(Call("/transitions", JSON, body), lambda _: call).body
+        found = amend_request(OriginalRequest("/transitions", JSON, body), lambda _: call).body
         return [each["idem_key"] for each in json.loads(found)]
 
     assert keys("one") == keys("one")
@@ -177,7 +185,7 @@ def test_a_proposal_decided_on_genesis_is_another_one_with_each_call() -> None:
 
 def test_a_project_that_is_created_again_is_the_same_one() -> None:
     creation = {**PROPOSAL, "transition": "PROJECT_CREATED", "current_state_hash": "genesis"}
-    assert key_of(creation, "one") == key_of(creation, "two")
+    assert derive_idempotency_key(creation, "one") == derive_idempotency_key(creation, "two")
 
 
 # --- batches ----------------------------------------------------------------------------------------------------------
@@ -186,7 +194,7 @@ def test_a_project_that_is_created_again_is_the_same_one() -> None:
 def test_each_proposal_of_a_batch_of_lines_is_completed_separately() -> None:
     body = b"".join(json.dumps({**PROPOSAL, "project": name}).encode() + b"\n" for name in ("a", "b"))
     headers = {"Content-Type": "application/x-ndjson; charset=utf-8", "Idempotency-Key": "of none of them"}
-    found = amend(Call("/transitions", headers, body), own)
+    found = amend_request(OriginalRequest("/transitions", headers, body), own)
     lines = [document(line) for line in found.body.splitlines()]
     assert [(line["project"], line["hlc"]) for line in lines] == [("a", OWN["hlc"]), ("b", OWN["hlc"])]
     assert lines[0]["idem_key"] != lines[1]["idem_key"]

@@ -14,9 +14,9 @@ from chaos.workload.steer import drive
 from cluster.agents.policy.scheduling import scheduler
 from cluster.node import boards
 from swoosh.client import Board, Client, Key, Rejected, Unavailable, board_view
-from swoosh.client.board_view import BoardView
-from swoosh.client.task_index import Group, changed_tasks, index_of
-from swoosh.client.tasks import Seen
+from swoosh.client.board_view import BoardCache
+from swoosh.client.task_index import TaskGroup, find_changed_tasks, get_task_index
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.outcome import Accepted
 from swoosh.state import BoardTask, MergeQueue, TaskState
 from tests.helpers.desk import KEYS, Desk
@@ -50,7 +50,7 @@ class Node(World):
     def whole(self):
         region = self.regions.tasks
         tasks = dict(sorted(region.entries.entries(), key=lambda item: item[1].number))
-        return Seen(region.rules, tasks), region.queue or MergeQueue()
+        return BoardSnapshot(region.rules, tasks), region.queue or MergeQueue()
 
     def random_step(self, chance):
         tasks = self.whole()[0].tasks
@@ -87,21 +87,27 @@ def assert_same(read, whole):
     """The board is the same, and its index says what a look at every task says."""
     board, tasks = read[0], whole[0].tasks
     assert read == whole and list(board.tasks) == list(tasks)
-    ready = [name for name, task in tasks.items() if task.state == "OPEN" and not task.waits_for(tasks)]
+    ready = [
+        name for name, task in tasks.items() if task.state == "OPEN" and not task.list_blocking_dependencies(tasks)
+    ]
     unfinished = [name for name, task in tasks.items() if not task.is_finished]
     assert (board.ready, board.unfinished, board.totals.finished) == (ready, unfinished, len(tasks) - len(unfinished))
     assert board.active == [name for name in unfinished if tasks[name].state != "OPEN"]
-    assert list(index_of(board.tasks).names(Group.WAITING)) == [name for name in ready if tasks[name].wait]
-    assert list(index_of(board.tasks).names(Group.CONFLICTED)) == [name for name in unfinished if tasks[name].conflicts]
+    assert list(get_task_index(board.tasks).get_task_names(TaskGroup.WAITING)) == [
+        name for name in ready if tasks[name].wait
+    ]
+    assert list(get_task_index(board.tasks).get_task_names(TaskGroup.CONFLICTED)) == [
+        name for name in unfinished if tasks[name].conflicts
+    ]
     for states in (*zip(TaskState), ("MERGED", "OPEN", "DONE")):
         names = [name for name, task in tasks.items() if task.state in states]
-        assert (board.in_state(*states), board.count_in(*states)) == (names, len(names))
+        assert (board.list_in_states(*states), board.count_in_states(*states)) == (names, len(names))
 
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(seed, monkeypatch):
     monkeypatch.setattr(boards, "VERSIONS_MAX", 3)
-    monkeypatch.setattr(board_view, "READS_UNTIL_RETRY", 2)
+    monkeypatch.setattr(board_view, "READS_BEFORE_BOARD_ROUTE_RETRY", 2)
     node, chance, earlier, backup = Node(), random.Random(seed), [], None
     readers = [Board(sdk(node, "op"), PROJECT) for _ in range(3)]
     for step in range(120):
@@ -118,15 +124,22 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
         earlier.append((await reader.read_with_queue(), whole))
         assert_same(*earlier[-1])
         part = await reader.excerpt(chance.choice([*whole[0].tasks, "nothing"]), each=chance.randrange(2))
-        assert (part.queue, scheduler.merges(part.board)) == (whole[1], scheduler.merges(whole[0]))
+        assert (part.queue, scheduler.count_finished_tasks(part.board)) == (
+            whole[1],
+            scheduler.count_finished_tasks(whole[0]),
+        )
         for name in part.shown:
-            assert part.board.tasks[name].waits_for(part.board.tasks) == whole[0].tasks[name].waits_for(whole[0].tasks)
-            assert scheduler.redone_after(part.board, name) == scheduler.redone_after(whole[0], name)
+            assert part.board.tasks[name].list_blocking_dependencies(part.board.tasks) == whole[0].tasks[
+                name
+            ].list_blocking_dependencies(whole[0].tasks)
+            assert scheduler.find_task_to_redo_first(part.board, name) == scheduler.find_task_to_redo_first(
+                whole[0], name
+            )
     for read, whole in earlier:
         assert_same(read, whole)
     for ((before, _), _), ((after, _), _) in combinations(earlier[::4], 2):
         different = {name: task for name, task in after.tasks.items() if before.tasks.get(name) != task}
-        assert changed_tasks(before.tasks, after.tasks) == different
+        assert find_changed_tasks(before.tasks, after.tasks) == different
     assert {document.get("whole") for path, document in node.answers if path == "/board"} == {True, False, None}
     assert any(task.conflicts for _, (board, _) in earlier for task in board.tasks.values())
 
@@ -160,8 +173,8 @@ async def test_a_read_fetches_and_examines_only_what_has_changed(monkeypatch):
     assert node.does("TASK_RENEWED", "alice", task="t7", lease_ms=60_000, note="at work")
     examined.clear()
     before, seen = seen, await board.read()
-    assert index_of(seen.tasks).changed_since(index_of(before.tasks)) == ["t7"]
-    assert len(scheduler.claimable(seen)) == 99 and not scheduler.only_a_person_can_help(seen)
+    assert get_task_index(seen.tasks).list_changed_since(get_task_index(before.tasks)) == ["t7"]
+    assert len(scheduler.list_claimable_tasks(seen)) == 99 and not scheduler.only_a_person_can_help(seen)
     assert examined == {"t7"}
 
 
@@ -173,7 +186,7 @@ async def test_a_caller_may_change_what_it_has_read():
         seen = await board.read()
         assert copy.deepcopy(seen).ready == ["a", "b"] == list(json.loads(msgspec.json.encode(seen.tasks)))
         change(seen.tasks)
-        assert seen.ready == seen.in_state("OPEN") == ["b"]
+        assert seen.ready == seen.list_in_states("OPEN") == ["b"]
     assert_same(await board.read_with_queue(), node.whole())
 
 
@@ -185,7 +198,11 @@ async def test_a_node_of_an_earlier_release_gives_the_same_answers():
         assert node.does("TASK_DROPPED", task=name, reason="not needed")
     board = Board(sdk(node, "op"), PROJECT)
     part = await board.excerpt("d", "nothing", each=1)
-    assert (part.shown, list(part.board.tasks), part.board.count_in("DROPPED")) == (["d", "c", "b"], ["b", "c", "d"], 2)
+    assert (part.shown, list(part.board.tasks), part.board.count_in_states("DROPPED")) == (
+        ["d", "c", "b"],
+        ["b", "c", "d"],
+        2,
+    )
     node.is_old, node.answers = True, []
     assert (await board.excerpt("d", "nothing", each=1)).shown == part.shown
     assert_same(await board.read_with_queue(), node.whole())
@@ -199,7 +216,7 @@ class Slow:
         self._client, self.requests = sdk(node, "op"), asyncio.Queue()
 
     async def _read(self, *arguments):
-        answer, sent = await self._client._read(*arguments), asyncio.get_running_loop().create_future()
+        answer, sent = await self._client._read_and_observe_hlc(*arguments), asyncio.get_running_loop().create_future()
         self.requests.put_nowait(sent)
         await sent
         return answer
@@ -207,7 +224,7 @@ class Slow:
 
 async def test_readers_share_a_request_but_none_that_began_before_they_asked():
     node = Node()
-    client, view = Slow(node), BoardView()
+    client, view = Slow(node), BoardCache()
 
     def read():
         return asyncio.ensure_future(Board(client, PROJECT, view).read())
@@ -237,7 +254,7 @@ async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it
         board = Board(client, "default")
         await board.add([{"id": f"t{number}", "title": "Do it"} for number in range(100)])
         parts = await asyncio.gather(*(board.excerpt(each=2) for _ in range(4)))
-        assert [(part.shown, part.board.count_in("OPEN")) for part in parts] == [(["t0", "t1"], 100)] * 4
+        assert [(part.shown, part.board.count_in_states("OPEN")) for part in parts] == [(["t0", "t1"], 100)] * 4
 
 
 async def test_a_node_knows_versions_that_it_has_not_served():

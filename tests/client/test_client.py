@@ -25,7 +25,7 @@ from swoosh.client import (
     Unknown,
 )
 from swoosh.client.tasks import Board
-from swoosh.client.transport import Lost, NotSent, Reply
+from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
 from swoosh.hlc import HLC
 from swoosh.proposal import inputs_hash
@@ -57,7 +57,7 @@ async def test_a_proposal_is_complete_and_signed_over_what_was_sent() -> None:
     assert sent["signer"] == KEY.principal
     assert sent["idem_key"].startswith("p:tidal-5:T:")
     assert HLC.parse(sent["hlc"]) > HLC.parse(HLC_LAST), "the clock of the cluster was ahead of ours"
-    public = principal.key_of(KEY.principal)
+    public = principal.parse_public_key(KEY.principal)
     assert public is not None
     assert signing.verify(public, signing.proposal_preimage(sent, CLUSTER_ID), sent["signature"])
 
@@ -72,7 +72,7 @@ async def test_each_proposal_is_stamped_after_the_one_before() -> None:
 
 
 async def test_a_dead_endpoint_is_skipped_at_once() -> None:
-    clock, script = LeapClock(), Script([NotSent("refused"), accepted])
+    clock, script = LeapClock(), Script([RequestNotSent("refused"), accepted])
     outcome = await client(script, clock=clock).propose("T")
     assert isinstance(outcome, Accepted)
     assert [asked.url.split("/")[2] for asked in script.posts] == ["n1", "n2"]
@@ -81,7 +81,7 @@ async def test_a_dead_endpoint_is_skipped_at_once() -> None:
 
 
 async def test_behind_a_load_balancer_one_endpoint_is_asked_again() -> None:
-    script = Script([Lost("gone"), reply(502), accepted])
+    script = Script([ResponseLost("gone"), reply(502), accepted])
     outcome = await client(script, endpoints=1).propose("T")
     assert isinstance(outcome, Accepted)
     assert len({asked.document["idem_key"] for asked in script.posts}) == 1
@@ -89,20 +89,20 @@ async def test_behind_a_load_balancer_one_endpoint_is_asked_again() -> None:
 
 async def test_a_missing_answer_means_unknown_after_the_time_limit() -> None:
     clock = LeapClock()
-    outcome = await client(Script([Lost("timeout")]), budget=5.0, clock=clock).propose("T", idem_key="k")
+    outcome = await client(Script([ResponseLost("timeout")]), budget=5.0, clock=clock).propose("T", idem_key="k")
     assert outcome == Unknown("k", "no answer within the time limit: timeout")
     assert clock.now <= 5.0
 
 
-DOUBTFUL = (Lost("cut"), unavailable("OUTCOME_UNKNOWN", admitted=True), reply(502), reply(503), reply(500))
+DOUBTFUL = (ResponseLost("cut"), unavailable("OUTCOME_UNKNOWN", admitted=True), reply(502), reply(503), reply(500))
 OUTCOMES = {
-    "not sent": ([NotSent("refused")], "NO_LEADER"),
+    "not sent": ([RequestNotSent("refused")], "NO_LEADER"),
     "not admitted": ([unavailable("CLOCK", admitted=False)], "CLOCK"),
-    "no answer": ([Lost("timeout")], None),
+    "no answer": ([ResponseLost("timeout")], None),
     # The first attempt may still reach a leader that sees other facts.
     **{f"in doubt {at}, then refused": ([each, refused("GUARD_REJECTED")], None) for at, each in enumerate(DOUBTFUL)},
-    "in doubt, then stale": ([Lost("cut"), refused("STALE_STATE")], "STALE_STATE"),
-    "in doubt, then another step has the key": ([Lost("cut"), refused("IDEM_KEY_REUSED")], "IDEM_KEY_REUSED"),
+    "in doubt, then stale": ([ResponseLost("cut"), refused("STALE_STATE")], "STALE_STATE"),
+    "in doubt, then another step has the key": ([ResponseLost("cut"), refused("IDEM_KEY_REUSED")], "IDEM_KEY_REUSED"),
 }
 """What a proposal is answered, and the code of its refusal. None: its outcome is unknown."""
 
@@ -122,15 +122,15 @@ async def test_without_an_open_attempt_a_refusal_is_final_and_has_its_reasons() 
     assert len(script.posts) == 1
 
 
-@pytest.mark.parametrize("doubtful", [(), (Lost("cut"),)])
-async def test_a_client_signs_for_the_cluster_that_was_restored(doubtful: tuple[Lost, ...]) -> None:
+@pytest.mark.parametrize("doubtful", [(), (ResponseLost("cut"),)])
+async def test_a_client_signs_for_the_cluster_that_was_restored(doubtful: tuple[ResponseLost, ...]) -> None:
     """The same key, so that what is restored is not applied again."""
     script = Script([accepted, *doubtful, refused("BAD_SIGNATURE", 401), accepted])
     caller = client(script)
     await caller.propose("T")
     script.cluster_id = "swoosh-" + "1" * 32
     assert isinstance(await caller.propose("T", idem_key="k"), Accepted)
-    last, public = script.posts[-1].document, principal.key_of(KEY.principal)
+    last, public = script.posts[-1].document, principal.parse_public_key(KEY.principal)
     assert public is not None and last["idem_key"] == "k"
     assert signing.verify(public, signing.proposal_preimage(last, script.cluster_id), last["signature"])
 
@@ -203,7 +203,9 @@ async def test_a_state_that_the_caller_names_is_not_replaced() -> None:
 
 
 async def test_an_attempt_in_doubt_is_repeated_unchanged_until_it_is_too_old() -> None:
-    script = Script([Lost("cut"), refused("GUARD_REJECTED"), refused("HLC_REGRESSION"), refused("GUARD_REJECTED")])
+    script = Script(
+        [ResponseLost("cut"), refused("GUARD_REJECTED"), refused("HLC_REGRESSION"), refused("GUARD_REJECTED")]
+    )
     outcome = await client(script).propose("T")
     assert isinstance(outcome, Refused)
     first, second, third, last = (asked.body for asked in script.posts)
@@ -242,10 +244,10 @@ async def test_a_dry_run_only_asks_for_the_verdict() -> None:
 
 async def test_a_dry_run_whose_answer_was_lost_is_asked_once_more() -> None:
     """It cannot have been applied, so the next refusal counts."""
-    script = Script([Lost("cut"), refused("GUARD_REJECTED")])
+    script = Script([ResponseLost("cut"), refused("GUARD_REJECTED")])
     assert isinstance(await client(script).propose("T", dry_run=True), Refused)
     assert len(script.posts) == 2
-    assert isinstance(await client(Script([Lost("cut")])).propose("T", dry_run=True), Unknown)
+    assert isinstance(await client(Script([ResponseLost("cut")])).propose("T", dry_run=True), Unknown)
 
 
 async def test_a_step_on_a_board_can_be_repeated_under_its_key() -> None:
@@ -331,9 +333,9 @@ async def test_a_batch_is_one_signature_and_a_chain() -> None:
     sent = script.posts[0].document
     assert [each["current_state_hash"] for each in sent["proposals"]] == [HEAD, "@prev", HEAD]
     assert all("signature" not in each for each in sent["proposals"])
-    public = principal.key_of(sent["signer"])
+    public = principal.parse_public_key(sent["signer"])
     assert public is not None
-    assert signing.verify(public, signing.batch_preimage(sent["proposals"], CLUSTER_ID), sent["signature"])
+    assert signing.verify(public, signing.build_batch_preimage(sent["proposals"], CLUSTER_ID), sent["signature"])
 
 
 async def test_an_undecided_batch_is_repeated_unchanged() -> None:
@@ -376,7 +378,7 @@ async def test_a_batch_that_was_not_admitted_is_in_no_doubt() -> None:
 async def test_items_after_an_unknown_item_of_a_batch_are_unknown_too() -> None:
     """It is refused only because of the item before it. That one may still be applied, and this one with it."""
     items = [json.loads(refused(code).body) | {"status": 400} for code in ("GUARD_REJECTED", "STALE_STATE")]
-    script = Script([Lost("cut"), reply(200, outcomes=items)])
+    script = Script([ResponseLost("cut"), reply(200, outcomes=items)])
     outcomes = await client(script, budget=5.0).batch([Draft("A"), Draft("B")])
     assert [type(outcome) for outcome in outcomes] == [Unknown, Unknown]
 
@@ -395,14 +397,14 @@ async def test_a_fact_is_stamped_and_signed() -> None:
     assert outcome == FactAccepted("tool", "t", "sha256-x", 4)
     sent = script.posts[0].document
     assert sent["expires_at"] - sent["observed_at"] == 5_000
-    public = principal.key_of(sent["provider"])
+    public = principal.parse_public_key(sent["provider"])
     assert public is not None
-    assert signing.verify(public, signing.fact_preimage(sent, CLUSTER_ID), sent["signature"])
+    assert signing.verify(public, signing.build_fact_preimage(sent, CLUSTER_ID), sent["signature"])
 
 
 async def test_a_fact_with_an_unknown_outcome_is_reported_again_as_a_new_observation() -> None:
     taken = reply(200, success=True, kind="tool", subject="t", digest="sha256-x", index=4)
-    script = Script([Lost("cut"), refused("FACT_REFUSED"), taken])
+    script = Script([ResponseLost("cut"), refused("FACT_REFUSED"), taken])
     assert isinstance(await client(script).fact("tool", "t", {"reachable": True, "version": "1"}), FactAccepted)
     first, repeat, anew = (asked.document for asked in script.posts)
     assert first == repeat
@@ -410,14 +412,14 @@ async def test_a_fact_with_an_unknown_outcome_is_reported_again_as_a_new_observa
 
 
 @pytest.mark.parametrize("later", [unavailable("NO_LEADER", admitted=False), refused("NOT_AUTHORISED", 403)])
-async def test_a_fact_that_may_have_been_accepted_is_not_reported_as_refused(later: Reply) -> None:
-    script = Script([Lost("cut"), refused("FACT_REFUSED"), later])
+async def test_a_fact_that_may_have_been_accepted_is_not_reported_as_refused(later: HttpReply) -> None:
+    script = Script([ResponseLost("cut"), refused("FACT_REFUSED"), later])
     assert isinstance(await client(script, budget=5.0).fact("tool", "t", {"reachable": True, "version": "1"}), Unknown)
 
 
 async def test_a_message_or_order_that_may_have_arrived_is_not_reported_as_refused() -> None:
     with pytest.raises(Unavailable):
-        await client(Script([Lost("cut"), refused("GUARD_REJECTED")])).message({"type": "vote"})
+        await client(Script([ResponseLost("cut"), refused("GUARD_REJECTED")])).message({"type": "vote"})
     for doubtful in (unavailable("OUTCOME_UNKNOWN", admitted=True), reply(502), reply(504)):
         with pytest.raises(Unavailable):
             await client(Script([doubtful])).order("snapshot", "n1", "http://n1")
@@ -427,7 +429,10 @@ async def test_a_message_or_order_that_may_have_arrived_is_not_reported_as_refus
 
 async def test_an_agent_renews_its_fact_before_it_expires() -> None:
     """One answer may go missing between two that arrive in time."""
-    clock, script = LeapClock(), Script([Lost("gone"), reply(200, kind="agent", subject="s", digest="d", index=1)])
+    clock, script = (
+        LeapClock(),
+        Script([ResponseLost("gone"), reply(200, kind="agent", subject="s", digest="d", index=1)]),
+    )
     cluster = client(script, clock=clock)
 
     async def end(seconds: float) -> None:
@@ -473,8 +478,8 @@ async def test_a_read_without_an_answer_raises_unavailable() -> None:
 
 async def test_an_answer_of_another_server_is_recognised() -> None:
     with pytest.raises(ClientError, match="not an answer of a SWOOSH node"):
-        await client(Script([Reply(200, {}, b"<html>")])).propose("T")
-    outcome = await client(Script([Reply(403, {}, b"Forbidden")])).propose("T")
+        await client(Script([HttpReply(200, {}, b"<html>")])).propose("T")
+    outcome = await client(Script([HttpReply(403, {}, b"Forbidden")])).propose("T")
     assert isinstance(outcome, Refused)
     assert (outcome.code, outcome.reasons) == ("HTTP_403", ("Forbidden",))
 
@@ -483,7 +488,7 @@ async def test_watching_resumes_after_the_last_event() -> None:
     script = Script()
     script.streams = [
         ["id: 5.1", 'data: {"transition": "A"}', "", ": comment", "id: 6.2", 'data: {"transition": "B"}', ""],
-        Lost("cut"),
+        ResponseLost("cut"),
         ["id: 7.3", 'data: {"transition": "C"}', ""],
     ]
     seen = []
@@ -497,7 +502,9 @@ async def test_watching_resumes_after_the_last_event() -> None:
 
 async def test_the_same_seed_sends_the_same_bytes() -> None:
     async def run() -> list[bytes | None]:
-        script = Script([Lost("cut"), unavailable("NO_LEADER", admitted=False), refused("STALE_STATE"), accepted])
+        script = Script(
+            [ResponseLost("cut"), unavailable("NO_LEADER", admitted=False), refused("STALE_STATE"), accepted]
+        )
         await client(script).propose("T", on_stale="resubmit")
         return [asked.body for asked in script.posts]
 

@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from swoosh.client.local_reads import LocalReads
-from swoosh.client.transport import HttpTransport, Lost, NotSent
+from swoosh.client.local_reads import LoopbackTransport
+from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
 
 OK = b"HTTP/1.1 200 OK\r\n"
 
@@ -27,7 +27,7 @@ async def answering(answer):
 
 
 async def get(url, method="GET", timeout=60, **headers):
-    return await LocalReads(bearer="word").request(method, url, headers=headers, body=None, timeout=timeout)
+    return await LoopbackTransport(bearer="word").request(method, url, headers=headers, body=None, timeout=timeout)
 
 
 @pytest.mark.parametrize(
@@ -47,19 +47,19 @@ async def test_an_answer_is_read(rest):
 )
 async def test_a_broken_answer_is_lost_and_not_quoted(answer):
     async with answering(answer) as (url, _):
-        with pytest.raises(Lost, match=r"\d: the answer broke off, or is not HTTP$"):
+        with pytest.raises(ResponseLost, match=r"\d: the answer broke off, or is not HTTP$"):
             await get(url)
 
 
 async def test_silence_ends():
-    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises((Lost, NotSent)):
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises((ResponseLost, RequestNotSent)):
         await get(f"http://127.0.0.1:{silent.getsockname()[1]}", timeout=0.05)
 
 
 async def test_a_refused_connection_is_not_sent():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        with pytest.raises(NotSent, match="cannot connect"):
+        with pytest.raises(RequestNotSent, match="cannot connect"):
             await get(f"http://127.0.0.1:{closed.getsockname()[1]}")
 
 

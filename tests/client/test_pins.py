@@ -8,16 +8,16 @@ import pytest
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from cluster.agents.local.pinned_key import keeping_pin
+from cluster.agents.local.pinned_key import apply_known_pin
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Invalid, Policy, Unavailable, pins
-from swoosh.client.transport import HttpTransport, NotSent, Upstream
+from swoosh.client.transport import HttpTransport, ProxyUpstream, RequestNotSent
 from tests.helpers.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.desk import Desk
 from tests.helpers.needs import needs
 from tests.helpers.terminal import port_of
 
-ANOTHER = pins.pin_of_key(b"another")
+ANOTHER = pins.compute_key_pin(b"another")
 
 
 @asynccontextmanager
@@ -53,7 +53,7 @@ async def test_a_pin_survives_renewal_and_expiry_of_the_certificate(tmp_path):
     pin = pin_of(authority)
     for life in ({}, {"begins": -9, "ends": -1}):
         authority.issue(key=key, **life)
-        async with server(authority) as (url, seen), Client(pins.with_pin(url, pin), token="t") as client:
+        async with server(authority) as (url, seen), Client(pins.add_pin(url, pin), token="t") as client:
             await client.get("/seen")
         assert seen == ["Bearer t"]
 
@@ -61,11 +61,11 @@ async def test_a_pin_survives_renewal_and_expiry_of_the_certificate(tmp_path):
 async def test_another_key_gets_no_request_on_any_way_even_if_its_authority_is_trusted(tmp_path):
     authority = Authority(tmp_path)
     authority.issue()
-    transport, upstream = HttpTransport(ca_file=authority.file), Upstream()
+    transport, upstream = HttpTransport(ca_file=authority.file), ProxyUpstream()
     async with server(authority) as (url, seen):
 
         def ways(pin):
-            pinned = pins.with_pin(url, pin) + "/seen"
+            pinned = pins.add_pin(url, pin) + "/seen"
             yield transport.request("GET", pinned, headers={}, body=None, timeout=9)
             yield lines(pinned)
             yield passed_on(pinned)
@@ -79,7 +79,7 @@ async def test_another_key_gets_no_request_on_any_way_even_if_its_authority_is_t
         for way in ways(pin_of(authority)):  # these connections stay in the pools
             await way
         for way in ways(ANOTHER):
-            with pytest.raises(NotSent, match="has another key"):
+            with pytest.raises(RequestNotSent, match="has another key"):
                 await way
         await transport.close()
         await upstream.close()
@@ -90,12 +90,12 @@ async def test_a_typed_address_keeps_the_pin_unless_it_is_the_url_of_a_proxy(tmp
     ours, proxy = Authority(tmp_path / "ours"), Authority(tmp_path / "proxy")
     ours.issue()
     proxy.issue()
-    known = [pins.with_pin("http://old:8101", pin := pin_of(ours))]
+    known = [pins.add_pin("http://old:8101", pin := pin_of(ours))]
     async with server(ours) as (url, _), server(proxy) as (other, _):
-        typed = [url, url.replace("https", "http"), other, "tunnel:1", pins.with_pin(other, ANOTHER)]
-        kept = (*[pins.with_pin(url, pin)] * 2, other, f"https://{pin}@tunnel:1", typed[-1])
-        assert await keeping_pin(typed, known, SystemClock()) == kept
-        assert await keeping_pin([url, "a:1"], ["http://old:8101"], SystemClock()) == (url, "http://a:1")
+        typed = [url, url.replace("https", "http"), other, "tunnel:1", pins.add_pin(other, ANOTHER)]
+        kept = (*[pins.add_pin(url, pin)] * 2, other, f"https://{pin}@tunnel:1", typed[-1])
+        assert await apply_known_pin(typed, known, SystemClock()) == kept
+        assert await apply_known_pin([url, "a:1"], ["http://old:8101"], SystemClock()) == (url, "http://a:1")
 
 
 @needs("openssl")

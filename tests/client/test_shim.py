@@ -20,10 +20,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.runtime.randomness import SeededEntropy
-from swoosh.client.additions import Amended, Call
+from swoosh.client.additions import AmendedRequest, OriginalRequest
 from swoosh.client.retry import Policy
-from swoosh.client.shim import WINDOW_SECONDS, OutcomeUnknown, Shim
-from swoosh.client.transport import Lost, NotSent, Reply
+from swoosh.client.shim import WINDOW_CACHE_SECONDS, OutcomeUnknown, Shim
+from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 from swoosh.hlc import HLC
 from tests.helpers.script import HLC_LAST, LeapClock, Network, accepted, refused, reply, unavailable
 from tests.helpers.web import served
@@ -41,7 +41,7 @@ STEPS = st.sampled_from([*Network.STEPS, "late", "bad gateway"])
 class Heard:
     """An answer as the shim looks at it."""
 
-    said: Reply
+    said: HttpReply
 
     @property
     def status(self) -> int:
@@ -60,22 +60,22 @@ class Model:
 
     def __init__(self, steps: list[str], events: list[str]) -> None:
         self.network = Network(self.judge, steps, events)
-        self.applied, self.attempts = list[str](), list[Amended]()
+        self.applied, self.attempts = list[str](), list[AmendedRequest]()
 
-    async def send(self, amended: Amended, seconds: float) -> Heard:
+    async def send(self, amended: AmendedRequest, seconds: float) -> Heard:
         self.attempts.append(amended)
         self.network.happens()
         return Heard(self.network.carry(self.key(amended)))
 
     @staticmethod
-    def key(amended: Amended) -> str:
+    def key(amended: AmendedRequest) -> str:
         return amended.headers.get("X-Swoosh-Idem-Key") or str(json.loads(amended.body)["idem_key"])
 
     @staticmethod
-    def hlc(amended: Amended) -> HLC:
+    def hlc(amended: AmendedRequest) -> HLC:
         return HLC.parse(amended.headers.get("X-Swoosh-HLC") or str(json.loads(amended.body)["hlc"]))
 
-    def judge(self, key: str) -> Reply:
+    def judge(self, key: str) -> HttpReply:
         if key in self.applied:
             return accepted(duplicate=True)
         if not self.network.guard_open:
@@ -101,10 +101,12 @@ def shim(clock: LeapClock | None = None, *, budget: float = 8.0, endpoints: tupl
 )
 async def test_the_answer_to_a_caller_is_always_correct(steps: list[str], events: list[str], path: str) -> None:
     model = Model(steps, events)
-    told: Reply | Exception
+    told: HttpReply | Exception
     try:
-        told = (await shim().carry(Call(path, {}, json.dumps(PROPOSAL).encode()), model.send, no_window)).said
-    except (NotSent, Lost, OutcomeUnknown) as error:
+        told = (
+            await shim().carry(OriginalRequest(path, {}, json.dumps(PROPOSAL).encode()), model.send, no_window)
+        ).said
+    except (RequestNotSent, ResponseLost, OutcomeUnknown) as error:
         told = error
     model.network.settle()
     assert len({model.key(attempt) for attempt in model.attempts}) == 1
@@ -112,11 +114,11 @@ async def test_the_answer_to_a_caller_is_always_correct(steps: list[str], events
     stamps = [model.hlc(attempt) for attempt in model.attempts]
     assert all(earlier < later for earlier, later in pairwise(stamps))
     match told:
-        case Reply(status=200):
+        case HttpReply(status=200):
             assert len(model.applied) == 1
-        case Reply(status=400) | NotSent():
+        case HttpReply(status=400) | RequestNotSent():
             assert model.applied == []
-        case Reply(status=503, body=body) if json.loads(body).get("admitted") is False:
+        case HttpReply(status=503, body=body) if json.loads(body).get("admitted") is False:
             assert model.applied == []
         case _:
             pass
@@ -125,16 +127,16 @@ async def test_the_answer_to_a_caller_is_always_correct(steps: list[str], events
 async def test_not_applied_is_not_returned_while_an_earlier_attempt_is_unknown() -> None:
     model = Model(["delay", *["no leader"] * 99], [])
     with pytest.raises(OutcomeUnknown, match="last: NO_LEADER"):
-        await shim().carry(Call(CLAIM, {}, b"{}"), model.send, no_window)
+        await shim().carry(OriginalRequest(CLAIM, {}, b"{}"), model.send, no_window)
 
 
 async def test_a_request_without_a_key_is_not_repeated_after_an_unknown_outcome() -> None:
-    order = Call("/admin/transfer-leadership", {}, b"{}")
+    order = OriginalRequest("/admin/transfer-leadership", {}, b"{}")
     model = Model(["lose request"], [])
     model.key = lambda amended: "order"  # type: ignore[method-assign]
-    with pytest.raises(Lost):
+    with pytest.raises(ResponseLost):
         await shim().carry(order, model.send, no_window)
-    assert model.attempts == [Amended({}, b"{}", {})]
+    assert model.attempts == [AmendedRequest({}, b"{}", {})]
     model.network.steps = ["not sent", "no leader", "answer"]
     assert (await shim().carry(order, model.send, no_window)).status == 200, "but what certainly did nothing is"
 
@@ -146,7 +148,7 @@ class Server:
     """A real server with prepared answers. It repeats the last one, and records all requests."""
 
     def __init__(self) -> None:
-        self.answers: list[Reply | Exception] = [accepted()]
+        self.answers: list[HttpReply | Exception] = [accepted()]
         self.window: str | None = "W-1"
         self.asked: list[tuple[str, Mapping[str, str], bytes]] = []
         self.looks = 0
@@ -317,7 +319,7 @@ async def test_the_window_is_read_at_intervals(
             pass
     assert server.looks == 1 and server.windows == ["W-1"] * 3
     server.window = "W-2"
-    clock.now += WINDOW_SECONDS
+    clock.now += WINDOW_CACHE_SECONDS
     async with session.post(CLAIM, json={}):
         assert server.windows[-1] == "W-2"
 

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swoosh.client import Accepted, Refused
-from swoosh.client.transport import Reply
+from swoosh.client.transport import HttpReply
 from tests.helpers.script import Asked, Network, Script, accepted, client, refused
 
 STEPS, EVENTS = st.sampled_from(Network.STEPS), st.sampled_from([*Network.EVENTS, "somebody proposes"])
@@ -25,12 +25,12 @@ class Model(Script):
         self.network, self.applied = Network(self.judge, steps, events), list[str]()
         super().__init__([self.network.carry])
 
-    async def request(self, method: str, url: str, **how: Any) -> Reply:
+    async def request(self, method: str, url: str, **how: Any) -> HttpReply:
         if self.network.happens() == "somebody proposes":
             self.move()
         return await super().request(method, url, **how)
 
-    def judge(self, asked: Asked) -> Reply:
+    def judge(self, asked: Asked) -> HttpReply:
         sent = asked.document
         if sent["idem_key"] in self.applied:
             return accepted(asked, duplicate=True)

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from swoosh.client import Accepted, Client, Draft, FactAccepted, Refused
-from swoosh.client.transport import Reply
-from swoosh.hlc import HLC, parse_time
+from swoosh.client.transport import HttpReply
+from swoosh.hlc import HLC, parse_timestamp
 from tests.helpers.script import Asked, LeapClock, Script, accepted, client, refused, reply
 
 SKEW_MS, FRESH_MS = 500, 30_000
-NOW_MS = parse_time("2026-03-04T05:06:07.890Z")
+NOW_MS = parse_timestamp("2026-03-04T05:06:07.890Z")
 
 
 class WrongClock(LeapClock):
@@ -30,7 +30,7 @@ class WrongClock(LeapClock):
         return (NOW_MS + self.off_ms) * 1000 + round(self.now * 1_000_000)
 
 
-def judged(asked: Asked) -> Reply:
+def judged(asked: Asked) -> HttpReply:
     """A node's answer, as far as it depends on the time."""
     document = asked.document
     if "observed_at" in document:
@@ -47,8 +47,8 @@ def judged(asked: Asked) -> Reply:
     return dated(answer)
 
 
-def dated(answer: Reply, ms: int = NOW_MS) -> Reply:
-    return Reply(answer.status, {**answer.headers, "date": formatdate(ms // 1000, usegmt=True)}, answer.body)
+def dated(answer: HttpReply, ms: int = NOW_MS) -> HttpReply:
+    return HttpReply(answer.status, {**answer.headers, "date": formatdate(ms // 1000, usegmt=True)}, answer.body)
 
 
 async def batched(caller: Client) -> object:
@@ -88,7 +88,7 @@ async def test_a_clock_may_be_set_right_while_a_caller_runs(call: str) -> None:
 class Far(Script):
     """Other calls are made before this one is answered."""
 
-    async def request(self, *asked: Any, **options: Any) -> Reply:
+    async def request(self, *asked: Any, **options: Any) -> HttpReply:
         await asyncio.sleep(0)
         return await super().request(*asked, **options)
 

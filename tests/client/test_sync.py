@@ -15,7 +15,7 @@ from typing import ClassVar
 import pytest
 
 from swoosh.client import Client, ClientError, Invalid, Key, Policy, Rejected, SyncClient, Unavailable
-from swoosh.client.transport import Declined, Reply
+from swoosh.client.transport import HttpReply, StreamRefused
 from swoosh.proposal import DEFAULT_PROJECT
 from tests.helpers.script import KEY, Script, accepted, client, reply
 
@@ -225,8 +225,8 @@ async def test_watching_says_that_a_project_does_not_exist(caplog: pytest.LogCap
 
 
 async def test_watching_raises_if_it_is_refused() -> None:
-    refused = Reply(401, {}, b'{"code": "UNSIGNED", "reasons": ["reads need a token"]}')
-    script = Script(streams=[Declined("http://n1", refused)])
+    refused = HttpReply(401, {}, b'{"code": "UNSIGNED", "reasons": ["reads need a token"]}')
+    script = Script(streams=[StreamRefused("http://n1", refused)])
     with pytest.raises(Rejected, match="UNSIGNED"):
         await anext(client(script).watch("p"))
 
@@ -237,7 +237,7 @@ async def test_ready_waits_until_a_project_takes_steps(
 ) -> None:
     script = Script()
 
-    def state(_: object) -> Reply:
+    def state(_: object) -> HttpReply:
         phase = phases.pop(0) if len(phases) > 1 else phases[0]
         projection = {"Lifecycle": {"Phase": phase}, "Boot": {"Phase": "LICENSE_CHECK"}}
         about = {"index": 1, "node": "n", "leader": "n", "consistency": "linearizable", "hlc_last": ""}
@@ -256,14 +256,14 @@ DATES = {"retry-after": "Fri, 09 Oct 2026 10:00:07 GMT", "date": "Fri, 09 Oct 20
 
 @pytest.mark.parametrize("headers", [{"retry-after": "7"}, {"retry-after": "7.25"}, DATES])
 async def test_a_gateway_that_asks_for_a_pause_gets_it(headers: dict[str, str]) -> None:
-    script = Script([Reply(429, headers, b"slow down"), reply(400, code="WRONG_PHASE")])
+    script = Script([HttpReply(429, headers, b"slow down"), reply(400, code="WRONG_PHASE")])
     made = client(script)
     await made.propose("T")
     assert max(made._clock.naps) >= 7  # type: ignore[attr-defined]
 
 
 async def test_a_gateway_may_ask_a_reader_of_events_for_a_pause() -> None:
-    busy = Declined("http://n1", Reply(429, {"retry-after": "7"}, b"slow down"))
+    busy = StreamRefused("http://n1", HttpReply(429, {"retry-after": "7"}, b"slow down"))
     made = client(Script(streams=[busy, ["id: 1.1", "data: {}", ""]]))
     assert (await anext(made.watch("p"))).id == "1.1"
     assert max(made._clock.naps) >= 7  # type: ignore[attr-defined]

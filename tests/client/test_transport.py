@@ -12,9 +12,9 @@ import pytest
 from aiohttp import ClientSession, web
 
 from cluster.security import certificates
-from cluster.security.tls import PeerName, load_key
+from cluster.security.tls import PeerName, load_certificate_and_key
 from swoosh.client import Accepted, Client, Refused
-from swoosh.client.transport import HttpTransport, Lost, NotSent, told_apart
+from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost, translate_aiohttp_errors
 from tests.helpers.script import CLUSTER_ID, KEY, accepted
 from tests.helpers.web import served
 
@@ -40,7 +40,7 @@ async def answering(answer: bytes | None) -> AsyncIterator[str]:
 
 
 async def test_a_closed_port_means_not_sent(transport: HttpTransport, unused_tcp_port: int) -> None:
-    with pytest.raises(NotSent, match="cannot connect"):
+    with pytest.raises(RequestNotSent, match="cannot connect"):
         await transport.request("POST", f"http://127.0.0.1:{unused_tcp_port}/", headers={}, body=b"{}", timeout=5)
 
 
@@ -55,29 +55,31 @@ async def test_a_closed_port_means_not_sent(transport: HttpTransport, unused_tcp
 async def test_a_certificate_that_is_not_trusted_is_called_that(is_trusted, days, name, said):
     now = datetime.now(UTC)
     since = now - timedelta(days=2)
-    authority = certificates.make_authority("c", not_before=since, not_after=now + timedelta(days=1))
-    own = certificates.make_node(authority, PeerName("n", "c"), not_before=since, not_after=now + timedelta(days=days))
+    authority = certificates.create_authority("c", not_before=since, not_after=now + timedelta(days=1))
+    own = certificates.issue_node_certificate(
+        authority, PeerName("n", "c"), not_before=since, not_after=now + timedelta(days=days)
+    )
     serving, trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    load_key(serving, own.certificate, own.key)
+    load_certificate_and_key(serving, own.certificate, own.key)
     if is_trusted:
         trusting.load_verify_locations(cadata=authority.certificate.decode())
     listening = await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0, ssl=serving)
     async with listening, ClientSession() as session:
         url = f"https://127.0.0.1:{listening.sockets[0].getsockname()[1]}/"
-        with pytest.raises(NotSent, match=said), told_apart(url):
+        with pytest.raises(RequestNotSent, match=said), translate_aiohttp_errors(url):
             await session.get(url, ssl=trusting, server_hostname=name)
 
 
 async def test_a_port_without_tls_is_called_that(transport):
     async with served(web.Application()) as url:
-        with pytest.raises(NotSent, match=r"TLS handshake failed .* plain HTTP"):
+        with pytest.raises(RequestNotSent, match=r"TLS handshake failed .* plain HTTP"):
             await transport.request("GET", url.replace("http:", "https:"), headers={}, body=None, timeout=5)
 
 
 @pytest.mark.parametrize(("answer", "timeout"), [(b"", 5), (None, 0.1)], ids=["hung up", "silent"])
 async def test_a_missing_answer_means_lost(transport: HttpTransport, answer: bytes | None, timeout: float) -> None:
     async with answering(answer) as url:
-        with pytest.raises(Lost):
+        with pytest.raises(ResponseLost):
             await transport.request("POST", url, headers={}, body=b"{}", timeout=timeout)
 
 
@@ -108,7 +110,7 @@ async def test_a_redirect_never_turns_a_proposal_into_a_read() -> None:
 async def test_a_stream_gives_lines_until_it_ends(transport: HttpTransport) -> None:
     seen = []
     async with answering(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n8\r\nid: 1\r\n\n\r\n") as url:
-        with pytest.raises(Lost):
+        with pytest.raises(ResponseLost):
             async for line in transport.lines(url, headers={}, idle=5):
                 seen.append(line)
     assert seen == [b"id: 1", b""]

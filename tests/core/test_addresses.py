@@ -10,12 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swoosh import addresses, decision, limits, submission
-from swoosh.addresses import Address, Grammar
+from swoosh.addresses import Address, AddressGrammar
 from swoosh.errors import Malformed
 
-LENIENT, GO, RUST = Grammar.LENIENT, Grammar.GO, Grammar.RUST
+LENIENT, GO, RUST = AddressGrammar.LENIENT, AddressGrammar.GO, AddressGrammar.RUST
 
-VECTORS: dict[str, set[Grammar]] = {
+VECTORS: dict[str, set[AddressGrammar]] = {
     # seen in the wild
     "ucxl://chorus-agent:arbiter@backbeat:tempo-calibration/*^/decisions/tempo-1bpm": {LENIENT, GO},
     "ucxl://*:*@DistOS:*": {LENIENT},
@@ -24,9 +24,9 @@ VECTORS: dict[str, set[Grammar]] = {
     "ucxl://proof/123": {LENIENT},
     "ucxl://agent:role@project:task/#/path": {LENIENT, RUST},
     # our own
-    decision.ucxl_address("a.project_with-signs", 1042): {LENIENT, GO},
-    decision.ucxl_address("@cluster", 7): {LENIENT, GO},
-    submission.ucxl_address("apollo", 3): {LENIENT, GO},
+    decision.format_ucxl_address("a.project_with-signs", 1042): {LENIENT, GO},
+    decision.format_ucxl_address("@cluster", 7): {LENIENT, GO},
+    submission.format_submission_address("apollo", 3): {LENIENT, GO},
     # each temporal of either grammar, with an empty path
     "ucxl://any:any@any:any/*^/": {LENIENT, GO},
     "ucxl://any:any@any:any/*~/": {LENIENT, GO},
@@ -51,7 +51,7 @@ VECTORS: dict[str, set[Grammar]] = {
     "ucxl://a:b@any:any:any/*^/": {LENIENT},
     "ucxl://a:b@c@any:any/*^/": {LENIENT},
     "ucxl://a.b:c@any:any/*^/": {LENIENT},
-    decision.address("sha256-" + "0" * 64): {LENIENT, GO, RUST},
+    decision.format_bubble_address("sha256-" + "0" * 64): {LENIENT, GO, RUST},
     "bubble://dr/" + "A" * 64: {LENIENT},
     "bubble://dr/abc": {LENIENT},
     "bubble://" + "0" * 64: {LENIENT},
@@ -68,9 +68,9 @@ VECTORS: dict[str, set[Grammar]] = {
 }
 
 
-def readers(text: str) -> set[Grammar]:
+def readers(text: str) -> set[AddressGrammar]:
     found = set()
-    for grammar in Grammar:
+    for grammar in AddressGrammar:
         with suppress(Malformed):
             addresses.check(text, "evidence[0]", grammar)
             found.add(grammar)
@@ -82,8 +82,8 @@ def test_each_address_is_read_under_the_right_grammars(text: str) -> None:
     assert readers(text) == VECTORS[text]
 
 
-@pytest.mark.parametrize("grammar", Grammar)
-def test_a_refusal_names_the_member(grammar: Grammar) -> None:
+@pytest.mark.parametrize("grammar", AddressGrammar)
+def test_a_refusal_names_the_member(grammar: AddressGrammar) -> None:
     with pytest.raises(Malformed, match=r"evidence\[3\]"):
         addresses.check("http://example.org", "evidence[3]", grammar)
 
@@ -114,13 +114,13 @@ temporals = {GO: st.sampled_from(["*^", "*~"]) | counted, RUST: st.sampled_from(
 roles = {GO: names, RUST: names | st.just("")}
 
 
-def written(grammar: Grammar) -> st.SearchStrategy[Address]:
+def written(grammar: AddressGrammar) -> st.SearchStrategy[Address]:
     return st.builds(Address, names, roles[grammar], names, names, temporals[grammar], paths)
 
 
 @pytest.mark.parametrize("grammar", [GO, RUST])
 @given(data=st.data())
-def test_an_address_that_a_grammar_writes_can_be_read_back(grammar: Grammar, data: st.DataObject) -> None:
+def test_an_address_that_a_grammar_writes_can_be_read_back(grammar: AddressGrammar, data: st.DataObject) -> None:
     address = data.draw(written(grammar))
     addresses.check(str(address), "it", grammar)
     assert addresses.parse(str(address), "it", grammar) == address
@@ -128,7 +128,7 @@ def test_an_address_that_a_grammar_writes_can_be_read_back(grammar: Grammar, dat
 
 @pytest.mark.parametrize("grammar", [GO, RUST])
 @given(text=st.text(string.printable, max_size=40).map(lambda rest: f"ucxl://{rest}") | st.text(max_size=60))
-def test_an_address_is_written_back_as_it_was_read(grammar: Grammar, text: str) -> None:
+def test_an_address_is_written_back_as_it_was_read(grammar: AddressGrammar, text: str) -> None:
     try:
         address = addresses.parse(text, "it", grammar)
     except Malformed:

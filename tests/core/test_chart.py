@@ -12,8 +12,8 @@ import yaml
 from chaos.workload.solo import CHART, the_chart
 from cluster.config import packaged_chart
 from swoosh import catalog
-from swoosh.catalog import bind
-from swoosh.chart import Statechart, Transition, fold, load_chart, lost_phases
+from swoosh.catalog import check_chart_bindings
+from swoosh.chart import Statechart, Transition, find_removed_phases, load_chart, normalize_name
 from swoosh.errors import ChartError
 
 TEXT = CHART.read_text(encoding="utf-8")
@@ -66,7 +66,7 @@ def enters(row: Transition, region: str, phase: str) -> bool:
 
 @pytest.mark.parametrize(("source", "target", "label"), DRAWN, ids=[label for _, _, label in DRAWN])
 def test_every_labelled_edge_of_the_brief_is_in_the_chart(source: str, target: str, label: str) -> None:
-    row = the_chart().project.resolve(label)
+    row = the_chart().project.find_transition(label)
     assert row is not None, f"{label} names no transition"
     assert leaves(row, *source.split("."))
     assert enters(row, *target.split("."))
@@ -99,14 +99,14 @@ def test_every_region_starts_in_the_phase_the_brief_names(node: str, entered_by:
     ],
 )
 def test_all_spellings_of_a_name_give_the_same_transition(text: str, name: str | None) -> None:
-    row = the_chart().project.resolve(text)
+    row = the_chart().project.find_transition(text)
     assert (row.name if row else None) == name
 
 
 def test_commands_and_transitions_have_different_names() -> None:
     chart = the_chart()
     assert not chart.project.spellings.keys() & chart.cluster.spellings.keys()
-    assert fold("a-B_c") == "ABC"
+    assert normalize_name("a-B_c") == "ABC"
 
 
 def test_the_hash_depends_on_the_content_and_not_on_the_layout() -> None:
@@ -131,7 +131,7 @@ def test_a_changed_chart_has_a_new_version_and_keeps_every_phase() -> None:
     build = packaged_chart()
     for released in build.others:
         assert released.version != build.version, f"statechart.yaml differs from released chart {released.version}"
-        assert lost_phases(released, build) == [], "projects may be in a phase of a released chart"
+        assert find_removed_phases(released, build) == [], "projects may be in a phase of a released chart"
 
 
 # --- broken charts ----------------------------------------------------------------------------------------------------
@@ -227,7 +227,7 @@ TABLES: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("kind", TABLES)
 def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
-    named = {name for chart in packaged_chart().every() for name in chart.names()[kind]}
+    named = {name for chart in packaged_chart().list_all_charts() for name in chart.collect_rule_names()[kind]}
     assert set(TABLES[kind]) == named
 
 
@@ -243,7 +243,7 @@ def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
 def test_a_name_without_code_is_refused(table: dict[str, Any], name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delitem(table, name)
     with pytest.raises(ChartError, match=f"names .* {name}, which no code defines"):
-        bind(the_chart())
+        check_chart_bindings(the_chart())
 
 
 def test_a_name_cannot_be_registered_twice() -> None:

@@ -12,25 +12,26 @@ import pytest
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import agreement, drive
 from swoosh import diff, state
-from swoosh.machine import Layer
+from swoosh.machine import StateOverlay
 from swoosh.merkle import MerkleMap
-from swoosh.outcome import Accepted, Change
+from swoosh.outcome import Accepted, FieldChange
 from swoosh.reducer import Place
 from swoosh.state import ProjectRegions
 
 
 def between(before: ProjectRegions, after: ProjectRegions) -> dict[str, tuple[Any, Any]]:
-    return {change.path: (change.before, change.after) for change in diff.changes(before, after)}
+    return {change.path: (change.before, change.after) for change in diff.diff_regions(before, after)}
 
 
 def served(regions: ProjectRegions) -> dict[str, Any]:
     found: dict[str, Any] = {
-        name: json.loads(b"".join(state.served(regions, name))) for name in state.SERVED[ProjectRegions].values()
+        name: json.loads(b"".join(state.iter_region_json_chunks(regions, name)))
+        for name in state.SERVED_REGION_NAMES[ProjectRegions].values()
     }
     return found
 
 
-def patched(document: dict[str, Any], change: Change) -> None:
+def patched(document: dict[str, Any], change: FieldChange) -> None:
     """Apply a change to an answer of `GET /state`."""
     *parents, last = (key or name for key, name in re.findall(r"\[([^]]+)\]|([^.[]+)", change.path))
     for name in parents:
@@ -53,7 +54,10 @@ def test_fields_have_their_served_names() -> None:
     }
 
 
-@pytest.mark.parametrize(("tasks", "said"), [(diff.ENTRIES_SHOWN, diff.ENTRIES_SHOWN), (diff.ENTRIES_SHOWN + 1, 1)])
+@pytest.mark.parametrize(
+    ("tasks", "said"),
+    [(diff.COLLECTION_CHANGES_MAX, diff.COLLECTION_CHANGES_MAX), (diff.COLLECTION_CHANGES_MAX + 1, 1)],
+)
 def test_large_changes_of_a_collection_are_summed_up(tasks: int, said: int) -> None:
     many = MerkleMap({f"t{number}": state.Task("a task") for number in range(tasks)})
     found = between(ProjectRegions(execution=state.Execution(tasks=many)), ProjectRegions())
@@ -77,7 +81,7 @@ def test_the_listed_changes_turn_each_served_state_into_the_next() -> None:
         before = replayed.regions()
         replayed.feed(index, term, data)
         document = served(before)
-        for change in diff.changes(before, replayed.regions()):
+        for change in diff.diff_regions(before, replayed.regions()):
             patched(document, change)
             moved += 1
         assert document == served(replayed.regions())
@@ -91,10 +95,10 @@ def test_each_step_of_a_batch_is_explained_on_the_one_before_it() -> None:
     wrong = solo.document("CONTROL_RESUMED", {"reason": "x"}, signer="op", head="@prev")
     later = [{**document, "hlc": str(solo.next_hlc("default")._replace(counter=n))} for n, document in
              enumerate((pause, resume, wrong), 5)]  # fmt: skip
-    layer = Layer(solo.machine, solo.chart)
-    judged = layer.judge(Place(9, 1, solo.now_ms * 1000 + 1), solo.batch(later, "op"))
-    first, second, third = layer.explained(judged)
+    layer = StateOverlay(solo.machine, solo.chart)
+    judged = layer.evaluate_item(Place(9, 1, solo.now_ms * 1000 + 1), solo.batch(later, "op"))
+    first, second, third = layer.attach_field_changes(judged)
     assert isinstance(first, Accepted) and isinstance(second, Accepted)
-    assert Change("Pause.Phase", "RUNNING", "PAUSED") in (first.changes or ())
-    assert Change("Pause.Phase", "PAUSED", "RUNNING") in (second.changes or ())
+    assert FieldChange("Pause.Phase", "RUNNING", "PAUSED") in (first.changes or ())
+    assert FieldChange("Pause.Phase", "PAUSED", "RUNNING") in (second.changes or ())
     assert third == judged[2]

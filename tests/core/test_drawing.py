@@ -3,7 +3,7 @@
 import re
 
 from cluster.config import packaged_chart
-from swoosh.drawing import picture, to_dot, to_mermaid
+from swoosh.drawing import build_diagram, render_dot, render_mermaid
 
 CHART = packaged_chart()
 AT_WORK = {
@@ -17,14 +17,14 @@ AT_WORK = {
 
 
 def test_both_pictures_show_every_transition() -> None:
-    for text in (to_dot(CHART), to_mermaid(CHART)):
+    for text in (render_dot(CHART), render_mermaid(CHART)):
         for transition in CHART.project.transitions.values():
             short = transition.name.removeprefix(f"{transition.region.upper()}_")
             assert re.search(rf"\b({transition.name}|{short})\b", text), transition.name
 
 
 def test_holds_are_drawn_apart_and_list_what_they_block() -> None:
-    boxes = {box.name: box for box in picture(CHART).boxes}
+    boxes = {box.name: box for box in build_diagram(CHART).boxes}
     assert [name for name, box in boxes.items() if box.beside] == ["CONTROL", "TASKS", "RESULTS", "POLICY", "RETENTION"]
     (policy,) = boxes["POLICY"].regions
     holds = {phase.name: phase.holds for phase in policy.phases}
@@ -32,7 +32,7 @@ def test_holds_are_drawn_apart_and_list_what_they_block() -> None:
 
 
 def test_the_loop_begins_at_plan_and_closes() -> None:
-    (box,) = (box for box in picture(CHART).boxes if box.name == "EXECUTION")
+    (box,) = (box for box in build_diagram(CHART).boxes if box.name == "EXECUTION")
     (execution,) = box.regions
     assert execution.initial == "PLAN"
     assert [phase.name for phase in execution.phases] == ["PLAN", "WORK", "REVIEW", "REVERB"]
@@ -41,22 +41,22 @@ def test_the_loop_begins_at_plan_and_closes() -> None:
 
 
 def test_only_the_phases_of_the_project_are_highlighted() -> None:
-    shown = picture(CHART, AT_WORK)
+    shown = build_diagram(CHART, AT_WORK)
     lit = {(r.name, p.name) for box in shown.boxes for r in box.regions for p in r.phases if p.lit}
     assert lit == set(AT_WORK.items()) - {("lifecycle", "EXECUTION")}
     assert [box.name for box in shown.boxes if box.lit] == ["EXECUTION"]
-    assert "class execution_WORK lit" in to_mermaid(CHART, AT_WORK)
+    assert "class execution_WORK lit" in render_mermaid(CHART, AT_WORK)
 
 
 def test_a_phase_that_blocks_the_project_has_another_colour() -> None:
-    text = to_mermaid(CHART, {**AT_WORK, "policy": "QUARANTINED"})
+    text = render_mermaid(CHART, {**AT_WORK, "policy": "QUARANTINED"})
     assert "class policy_QUARANTINED stop" in text
     assert "class policy_CLEAR" not in text
-    assert to_dot(CHART, {"policy": "QUARANTINED"}) != to_dot(CHART, {"policy": "CLEAR"}) != to_dot(CHART)
+    assert render_dot(CHART, {"policy": "QUARANTINED"}) != render_dot(CHART, {"policy": "CLEAR"}) != render_dot(CHART)
 
 
 def test_mermaid_names_each_state_once() -> None:
     """Three regions have a phase READY. With equal names, Mermaid would draw them as one state."""
-    names = re.findall(r'^state ".*" as (\w+)$', to_mermaid(CHART), re.MULTILINE)
+    names = re.findall(r'^state ".*" as (\w+)$', render_mermaid(CHART), re.MULTILINE)
     assert len(names) == len(set(names))
     assert {"ingestion_READY", "council_READY", "environment_READY"} <= set(names)

@@ -12,7 +12,7 @@ from swoosh import canonical, facts, limits
 from swoosh.chart import Chart
 from swoosh.errors import Malformed
 from swoosh.machine import Machine
-from swoosh.merkle import LEAF_MAX
+from swoosh.merkle import LEAF_ENTRIES_MAX
 from swoosh.outcome import FactAccepted, Refused
 
 WORD, ADDRESS = "x" * limits.NAME_CHARS_MAX, "x" * limits.ADDRESS_CHARS_MAX
@@ -27,9 +27,9 @@ FULL: dict[str, Any] = {
 }
 
 
-def agent(body: dict[str, Any]) -> facts.Fact:
+def agent(body: dict[str, Any]) -> facts.SubmittedFact:
     told = {"kind": "agent", "subject": "whoosh:chorus-7", "observed_at": 1, "seq": 0, "expires_at": 2, "provider": "p"}
-    return facts.decode(canonical.encode({**told, "body": body}))
+    return facts.decode_fact(canonical.encode({**told, "body": body}))
 
 
 @pytest.mark.parametrize("body", [{"name": "Chorus 7"}, {"name": ""}, FULL])
@@ -56,14 +56,14 @@ def test_an_agent_fact_beyond_a_limit_is_refused(body: dict[str, Any]) -> None:
 def test_outdated_facts_are_removed_when_others_arrive() -> None:
     """Agents that come and go under new names do not fill the board, and every replica removes the same facts."""
     solo, day = Solo(the_chart()), 24 * 3_600_000
-    for number in range(3 * LEAF_MAX):
+    for number in range(3 * LEAF_ENTRIES_MAX):
         assert isinstance(solo.fact("capacity", f"pool-{number}", {"units_free": 1}), FactAccepted)
     before = {known.subject for known in solo.source.facts()}
     solo.tick(day)
     solo.fact("capacity", "not yet", {"units_free": 1})
     assert before < {known.subject for known in solo.source.facts()}
     solo.tick(3 * day)
-    for number in range(10 * LEAF_MAX):
+    for number in range(10 * LEAF_ENTRIES_MAX):
         solo.fact("capacity", f"new-{number}", {"units_free": 1})
     left = {known.subject for known in solo.source.facts()}
     assert len(left & before) < len(before) / 10
@@ -71,7 +71,7 @@ def test_outdated_facts_are_removed_when_others_arrive() -> None:
     assert again.cluster_hash == solo.machine.cluster_hash
 
 
-@pytest.mark.parametrize("chart", packaged_chart().every(), ids=lambda chart: chart.version)
+@pytest.mark.parametrize("chart", packaged_chart().list_all_charts(), ids=lambda chart: chart.version)
 def test_a_denied_license_stays_denied_until_the_authority_says_otherwise(chart: Chart) -> None:
     """Under older charts it was outdated like any other fact, and their logs are judged as then."""
     solo = Solo(chart)
@@ -80,7 +80,7 @@ def test_a_denied_license_stays_denied_until_the_authority_says_otherwise(chart:
     for subject in subjects:
         assert isinstance(solo.fact("license", subject, denial), FactAccepted)
     solo.tick(30 * 24 * 3_600_000)
-    for number in range(10 * LEAF_MAX):
+    for number in range(10 * LEAF_ENTRIES_MAX):
         solo.fact("capacity", f"new-{number}", {"units_free": 1})
     for subject in subjects:
         is_known = solo.machine.registry.fact("license", subject) is not None

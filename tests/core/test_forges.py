@@ -4,7 +4,7 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from swoosh import limits
-from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from tests.helpers.story import Story
 
 FIRST, SECOND, MERGED = (digit * 40 for digit in "123")
@@ -65,7 +65,12 @@ def test_approvals_of_later_work_do_not_pass_for_those_of_what_the_forge_merged(
     submit(story, SECOND)
     story.does("pam", "TASK_MERGED_AT_FORGE", number=4, merged=MERGED)
     task = story.tasks["parser"]
-    assert (task.state, task.commit, task.verdicts, check_status(task)) == ("MERGED", FIRST, {}, CheckStatus.AT_FORGE)
+    assert (task.state, task.commit, task.verdicts, get_merged_check_status(task)) == (
+        "MERGED",
+        FIRST,
+        {},
+        MergedCheckStatus.AT_FORGE,
+    )
 
 
 def test_requests_for_changes_use_up_the_tries_and_a_retry_gives_them_back(story):

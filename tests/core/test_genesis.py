@@ -12,15 +12,15 @@ from swoosh import genesis
 from swoosh.canonical import encode
 from swoosh.client import Key
 from swoosh.errors import Malformed
-from swoosh.genesis import Genesis, Registered
-from swoosh.state import as_cluster, as_project, project_from_rows
+from swoosh.genesis import Genesis, GenesisIdentity
+from swoosh.state import as_cluster_regions, as_project, load_project_from_rows
 
 CHART = packaged_chart()
 ADMIN = Key.from_seed(bytes(32)).principal
 GENESIS = Genesis(
     nonce="ab" * 32,
     nodes=("n1", "n2", "n3"),
-    identities=(Registered("admin", ADMIN, ("admin",)),),
+    identities=(GenesisIdentity("admin", ADMIN, ("admin",)),),
     settings={"window_source": "always_open"},
     chart_hash=CHART.hash,
     insecure=False,
@@ -30,14 +30,14 @@ GENESIS = Genesis(
 
 def test_the_cluster_id_is_made_from_the_genesis_hash() -> None:
     identity = genesis.cluster_id(GENESIS)
-    assert identity == "swoosh-" + genesis.genesis_hash(GENESIS).removeprefix("sha256-")[:32]
+    assert identity == "swoosh-" + genesis.compute_genesis_hash(GENESIS).removeprefix("sha256-")[:32]
     assert genesis.cluster_id(replace(GENESIS, nonce="cd" * 32)) != identity
     assert identity.encode() not in genesis.encode(GENESIS), "the id follows from the document, so it is not in it"
 
 
 def test_the_first_state_holds_members_keys_settings_and_chart() -> None:
     cluster, default = genesis.initial_projects(GENESIS, CHART)
-    regions = as_cluster(cluster.regions)
+    regions = as_cluster_regions(cluster.regions)
     assert list(regions.members.nodes) == ["n1", "n2", "n3"]
     assert regions.identities.entries[ADMIN].roles == ("admin",)
     assert regions.settings.values == {"window_source": "always_open"}
@@ -52,10 +52,10 @@ def test_the_default_project_of_a_development_cluster_waits_for_a_license() -> N
 
 
 def test_the_first_rows_are_those_of_the_first_projects() -> None:
-    rows = genesis.initial_rows(GENESIS, CHART)
+    rows = genesis.build_initial_rows(GENESIS, CHART)
     for project in genesis.initial_projects(GENESIS, CHART):
         mine = [(path, data) for path, data in rows if path[0] == project.id and data is not None]
-        assert project_from_rows(project.id, mine) == project
+        assert load_project_from_rows(project.id, mine) == project
 
 
 def test_a_build_with_another_chart_refuses_the_genesis() -> None:
@@ -83,12 +83,12 @@ def test_a_document_that_contradicts_itself_is_refused(changes: dict[str, Any], 
 
     document = {**json.loads(genesis.encode(GENESIS)), **changes}
     with pytest.raises(Malformed, match=complaint):
-        genesis.decode(encode(document))
+        genesis.decode_genesis(encode(document))
 
 
 def test_a_cluster_that_replaces_whoosh_begins_with_whoosh_answering() -> None:
     begun = replace(GENESIS, routes="legacy")
-    assert genesis.decode(genesis.encode(begun)) == begun
+    assert genesis.decode_genesis(genesis.encode(begun)) == begun
     for each, expected in ((GENESIS, set()), (begun, {"legacy"})):
         cluster, _ = genesis.initial_projects(each, CHART)
-        assert {flag.value for flag in as_cluster(cluster.regions).flags.values.values()} == expected
+        assert {flag.value for flag in as_cluster_regions(cluster.regions).flags.values.values()} == expected

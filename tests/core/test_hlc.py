@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.hlc import HLC, ZERO, merge, parse_time, time_text
+from swoosh.hlc import HLC, ZERO_HLC, compute_next_hlc, format_timestamp, parse_timestamp
 
 HLCS = st.builds(HLC, st.integers(0, limits.HLC_MS_MAX), st.integers(0, limits.HLC_COUNTER_MAX))
 
@@ -23,7 +23,7 @@ def test_a_written_value_is_read_back(hlc: HLC) -> None:
 
 @given(HLCS)
 def test_the_text_is_rfc_3339(hlc: HLC) -> None:
-    written = datetime.fromisoformat(time_text(hlc.ms))
+    written = datetime.fromisoformat(format_timestamp(hlc.ms))
     assert written.tzinfo == UTC
     assert round(written.timestamp() * 1000) == hlc.ms
 
@@ -35,7 +35,7 @@ def test_values_are_not_compared_as_text() -> None:
 
 @given(st.integers(0, limits.HLC_MS_MAX), st.lists(HLCS, max_size=4))
 def test_a_merge_is_after_everything_seen_and_not_before_now(now_ms: int, seen: list[HLC]) -> None:
-    merged = merge(now_ms, *seen)
+    merged = compute_next_hlc(now_ms, *seen)
     assert all(merged > each for each in seen)
     assert merged.ms >= now_ms
     assert merged.ms in {now_ms, *(each.ms for each in seen)}, "a merge invents no time"
@@ -43,16 +43,16 @@ def test_a_merge_is_after_everything_seen_and_not_before_now(now_ms: int, seen: 
 
 @given(st.integers(1, limits.HLC_MS_MAX), st.integers(1, 20))
 def test_events_of_one_millisecond_count_up(now_ms: int, events: int) -> None:
-    hlc = ZERO
+    hlc = ZERO_HLC
     for _ in range(events):
-        hlc = merge(now_ms, hlc)
+        hlc = compute_next_hlc(now_ms, hlc)
     assert hlc == HLC(now_ms, events - 1)
 
 
 SPELLINGS = {
     "2025-10-19T01:23:45.678+00:00#7": HLC(1760837025678, 7),
     "2025-10-19T01:23:45.678Z#7": HLC(1760837025678, 7),
-    "1970-01-01T00:00:00.000+00:00#0": ZERO,
+    "1970-01-01T00:00:00.000+00:00#0": ZERO_HLC,
     "9999-12-31T23:59:59.999Z#2147483647": HLC(limits.HLC_MS_MAX, limits.HLC_COUNTER_MAX),
     "2024-02-29T00:00:00.000Z#0": HLC(1709164800000, 0),
     "1760837025678-7-n1": HLC(1760837025678, 7),
@@ -102,5 +102,5 @@ def test_text_that_is_not_a_clock_value_is_refused(text: str) -> None:
 
 @given(st.integers(0, limits.HLC_MS_MAX))
 def test_times_are_read_in_both_spellings_of_utc(ms: int) -> None:
-    text = time_text(ms)
-    assert parse_time(text) == parse_time(text.removesuffix("+00:00") + "Z") == ms
+    text = format_timestamp(ms)
+    assert parse_timestamp(text) == parse_timestamp(text.removesuffix("+00:00") + "Z") == ms

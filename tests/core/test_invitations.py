@@ -15,7 +15,7 @@ class Team(Solo):
 
     def key(self, name):
         self.keys[name] = key_of(name)
-        self.principals[name] = principal.name_of(key_of(name).public_key().public_bytes_raw())
+        self.principals[name] = principal.format_principal(key_of(name).public_key().public_bytes_raw())
         self.names[self.principals[name]] = name
         return self.principals[name]
 
@@ -90,8 +90,8 @@ def test_nobody_in_the_chain_signs_more_than_their_steps(team):
     def may_sign(name, project):
         held = team.entry(name)
         roles = held.roles if project in held.projects else ()
-        steps = team.chart.of(project).transitions.values()
-        return {each.name for each in steps if guards.may_sign(each, roles, on_behalf=False) is None}
+        steps = team.chart.get_statechart(project).transitions.values()
+        return {each.name for each in steps if guards.explain_missing_permission(each, roles, on_behalf=False) is None}
 
     assert may_sign("letter", CLUSTER) == {"INVITATION_ACCEPTED"}
     assert may_sign("grace", CLUSTER) == may_sign("box", CLUSTER) == {"AGENT_REGISTERED"}

@@ -10,7 +10,7 @@ from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, diff, invariants, limits, state, statements
 from swoosh.errors import InvariantBroken
-from swoosh.hashing import digest, digest_hex, hash_of_entries
+from swoosh.hashing import compute_hex_digest, digest, hash_entries
 from swoosh.outcome import Accepted, Code
 from tests.helpers.charts import released_chart
 from tests.helpers.story import Story
@@ -68,7 +68,7 @@ def queue(story):
 
 
 def object_id(number):
-    return digest_hex("test", str(number).encode())
+    return compute_hex_digest("test", str(number).encode())
 
 
 # --- inputs -----------------------------------------------------------------------------------------------------------
@@ -131,7 +131,7 @@ def test_the_largest_steps_fit_into_a_request_and_look_like_no_secret():
     does(story, "TASK_RULES_CHANGED", setup=text)
     sent = []
     for name, commit in batch.items():
-        signature = statements.sign(key_of("alice"), statements.submission("default", name, commit))
+        signature = statements.sign(key_of("alice"), statements.build_submission_statement("default", name, commit))
         sent.append({"task": name, "commit": commit, "signature": signature})
         story.does("alice", "TASK_CLAIMED", task=name, agent="ada", lease_ms=60_000)
         story.does("alice", "TASK_DONE", **sent[-1])
@@ -217,9 +217,9 @@ def test_only_the_latest_checks_and_commits_are_kept(story):
 
 
 def test_tasks_that_fail_together_are_named_although_the_other_one_has_changed(story):
-    seen = {name: hash_of_entries({name: task}) for name, task in story.tasks.items()}
+    seen = {name: hash_entries({name: task}) for name, task in story.tasks.items()}
     does(story, "TASK_MERGED", task="lexer")
-    merged = hash_of_entries({"lexer": story.tasks["lexer"]})
+    merged = hash_entries({"lexer": story.tasks["lexer"]})
     inputs = {**PARSER, "reason": "why", "failed": True, "fails_with": "lexer"}
     assert isinstance(story.solo.propose("TASK_REOPENED", inputs, head=seen["parser"]), Accepted)
     assert (story.tasks["parser"].fails_with, story.tasks["lexer"].fails_with) == (("lexer",), ("parser",))
@@ -299,11 +299,11 @@ def test_the_queue_is_stored_served_and_shown_in_a_diff(story):
     for transition in ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED"):
         before = story.solo.regions()
         does(story, transition)
-        paths.append({change.path for change in diff.changes(before, story.solo.regions())})
+        paths.append({change.path for change in diff.diff_regions(before, story.solo.regions())})
         project = story.solo.machine.project("default")
-        assert state.project_from_rows("default", state.rows_changed(None, project)) == project
+        assert state.load_project_from_rows("default", state.iter_changed_rows(None, project)) == project
         assert story.solo.source.project("default") == project
-        served = msgspec.json.decode(b"".join(state.served(project.regions, "Tasks")))
+        served = msgspec.json.decode(b"".join(state.iter_region_json_chunks(project.regions, "Tasks")))
         assert msgspec.convert(served["Queue"], state.MergeQueue) == queue(story)
     assert "Tasks.Queue" in paths[0] and "Tasks.Entries[parser].Checks" in paths[1] and "Tasks.Queue.Commit" in paths[2]
 
@@ -324,7 +324,12 @@ def test_only_unfinished_tasks_count_against_the_limit(story, monkeypatch):
     assert isinstance(add(story, "a", "b"), Accepted)
     does(story, "TARGET_RESET")
     story.does("op", "TASK_REOPENED", task="lexer", reason="again")
-    assert [name for name, _ in sorted(story.solo.regions().tasks.unfinished())] == ["a", "b", "lexer", "parser"]
+    assert [name for name, _ in sorted(story.solo.regions().tasks.iter_unfinished_tasks())] == [
+        "a",
+        "b",
+        "lexer",
+        "parser",
+    ]
 
 
 def test_a_law_stops_a_guard_that_lets_too_many_tasks_in(story, monkeypatch):

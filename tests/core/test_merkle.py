@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swoosh.merkle import LEAF_MAX, MerkleMap
+from swoosh.merkle import LEAF_ENTRIES_MAX, MerkleMap
 
 Edits = list[tuple[str, int | None]]
 
@@ -25,7 +25,7 @@ def typed(kind: str, value: Any) -> str:
 
 def naive_root(contents: dict[str, int], depth: int = 0) -> str:
     """The root as the docstring of the module defines it, without sharing or caching."""
-    if len(contents) <= LEAF_MAX:
+    if len(contents) <= LEAF_ENTRIES_MAX:
         return typed("leaf", sorted(typed("entry", [key, value]) for key, value in contents.items()))
     path = {key: sha256(key.encode()).hexdigest()[depth] for key in contents}
     buckets = ({key: value for key, value in contents.items() if path[key] == digit} for digit in "0123456789abcdef")
@@ -63,11 +63,11 @@ def is_odd(value: int) -> bool:
 @pytest.mark.extended
 @given(CONTENTS, EDITS)
 def test_count_and_where_follow_the_edits(contents: dict[str, int], edits: Edits) -> None:
-    older = MerkleMap(contents | {f"even-{number}": 0 for number in range(LEAF_MAX)})
+    older = MerkleMap(contents | {f"even-{number}": 0 for number in range(LEAF_ENTRIES_MAX)})
     assert older.count(is_odd) == sum(map(is_odd, contents.values()))
     newer, _ = edited(older, edits)
     odd = [(key, value) for key, value in newer.entries() if is_odd(value)]
-    assert (list(newer.where(is_odd)), newer.count(is_odd)) == (odd, len(odd))
+    assert (list(newer.iter_matching(is_odd)), newer.count(is_odd)) == (odd, len(odd))
 
 
 def test_count_and_where_look_only_near_what_has_changed() -> None:
@@ -81,8 +81,8 @@ def test_count_and_where_look_only_near_what_has_changed() -> None:
     assert (older.count(is_set), len(asked)) == (0, 2_000)
     asked.clear()
     newer = older.set("7", 1)
-    assert (newer.count(is_set), list(newer.where(is_set))) == (1, [("7", 1)])
-    assert len(asked) <= 2 * 16 * LEAF_MAX, "twice the leaves of one branch"
+    assert (newer.count(is_set), list(newer.iter_matching(is_set))) == (1, [("7", 1)])
+    assert len(asked) <= 2 * 16 * LEAF_ENTRIES_MAX, "twice the leaves of one branch"
 
 
 @given(CONTENTS, st.randoms(use_true_random=False))

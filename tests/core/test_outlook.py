@@ -9,14 +9,14 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh import state
 from swoosh.outcome import Accepted, Refused
-from swoosh.outlook import Guard, NextStep, next_steps
+from swoosh.outlook import GuardPreview, NextStep, iter_next_steps
 from swoosh.proposal import CLUSTER
 
 
 def outlook(solo: Solo, project: str = "") -> dict[str, NextStep]:
     """The next steps of a project by name."""
-    held = solo.machine.project(project or solo.project) or state.absent(solo.project)
-    steps = next_steps(solo.chart, held, solo.machine.registry, solo.now_ms * 1000)
+    held = solo.machine.project(project or solo.project) or state.build_absent_project(solo.project)
+    steps = iter_next_steps(solo.chart, held, solo.machine.registry, solo.now_ms * 1000)
     return {step.transition.name: step for step in steps}
 
 
@@ -31,7 +31,7 @@ class Foreseeing(Solo):
         before = outlook(self)
         outcome = super().propose(transition, inputs, **how)
         if isinstance(outcome, Accepted):
-            assert before[outcome.transition].is_open, before[outcome.transition]
+            assert before[outcome.transition].is_unblocked, before[outcome.transition]
             self.accepted.add(outcome.transition)
         return outcome
 
@@ -45,7 +45,7 @@ def test_every_accepted_step_was_open() -> None:
 def test_a_closed_step_is_refused_and_says_why() -> None:
     solo = Solo(the_chart())
     steer.drive(solo, lambda regions: regions.ingestion.phase == "FETCH")
-    closed = {name: step for name, step in outlook(solo).items() if not step.is_open}
+    closed = {name: step for name, step in outlook(solo).items() if not step.is_unblocked}
     assert {"PROJECT_CLOSED", "EXECUTION_BEGUN", "LICENSE_EXPIRED"} <= set(closed)
     for name, step in closed.items():
         assert step.held or any(guard.ok is False and guard.reasons for guard in step.guards)
@@ -57,7 +57,7 @@ def test_a_closed_step_is_refused_and_says_why() -> None:
 def test_guards_that_need_a_proposal_say_on_what_they_depend() -> None:
     solo = Solo(the_chart())
     steer.drive(solo, lambda regions: regions.ingestion.phase == "READY")
-    assert outlook(solo)["EXECUTION_BEGUN"].guards[-1] == Guard(
+    assert outlook(solo)["EXECUTION_BEGUN"].guards[-1] == GuardPreview(
         "hashes_match", None, ("depends on the input content_hash",)
     )
 
@@ -65,12 +65,12 @@ def test_guards_that_need_a_proposal_say_on_what_they_depend() -> None:
 def test_a_hold_closes_what_it_blocks() -> None:
     solo = Solo(the_chart())
     steer.drive(solo, lambda regions: regions.boot.phase == "LICENSED")
-    assert outlook(solo)["INGESTION_SOURCES_RESOLVED"].is_open
+    assert outlook(solo)["INGESTION_SOURCES_RESOLVED"].is_unblocked
     solo.propose("CONTROL_PAUSED", {"reason": "r"})
     steps = outlook(solo)
-    assert steps["INGESTION_SOURCES_RESOLVED"].held and steps["CONTROL_RESUMED"].is_open
+    assert steps["INGESTION_SOURCES_RESOLVED"].held and steps["CONTROL_RESUMED"].is_unblocked
 
 
 def test_the_cluster_has_an_outlook_too() -> None:
     steps = outlook(Solo(the_chart()), CLUSTER)
-    assert steps["SETTING_SET"].is_open and steps["SETTING_SET"].inputs == ("name", "value")
+    assert steps["SETTING_SET"].is_unblocked and steps["SETTING_SET"].inputs == ("name", "value")

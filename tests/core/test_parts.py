@@ -13,10 +13,10 @@ from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
 from cluster.config import packaged_chart
 from swoosh import canonical, state, wal
-from swoosh.catalog import bind
+from swoosh.catalog import check_chart_bindings
 from swoosh.client import State
 from swoosh.errors import ChartError
-from swoosh.hashing import GENESIS, PREFIX, hash_of_entries
+from swoosh.hashing import GENESIS_STATE_HASH, HASH_PREFIX, hash_entries
 from swoosh.hlc import HLC
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.state import ProjectRegions
@@ -34,11 +34,11 @@ def working() -> Solo:
 
 
 def last_record(solo: Solo) -> wal.WalRecord:
-    return wal.decode(solo.source.records[solo.project][-1])
+    return wal.decode_wal_record(solo.source.records[solo.project][-1])
 
 
 def task_hash(solo: Solo, name: str) -> str:
-    return hash_of_entries({name: solo.regions().execution.tasks[name]})
+    return hash_entries({name: solo.regions().execution.tasks[name]})
 
 
 def claim(solo: Solo, task: str, agent: str, **how: Any) -> Accepted | Refused:
@@ -63,7 +63,7 @@ def looked_at(regions: ProjectRegions, transition: str, inputs: dict[str, Any]) 
     if "task" in inputs:
         name = inputs["task"]
         seen = regions.execution.tasks.get(name)
-        return seen, hash_of_entries({name: seen})
+        return seen, hash_entries({name: seen})
     region = "pause" if transition.startswith("CONTROL") else "execution"
     return getattr(regions, region), ""
 
@@ -76,7 +76,7 @@ def test_a_decision_never_rests_on_a_state_of_its_part_that_the_caller_has_not_s
     seen, named = looked_at(solo.regions(), transition, inputs)
     held = solo.machine.project(solo.project)
     assert held is not None
-    named = named or PREFIX + held.region_hashes["Pause" if transition.startswith("CONTROL") else "Execution"]
+    named = named or HASH_PREFIX + held.region_hashes["Pause" if transition.startswith("CONTROL") else "Execution"]
     for other, others_inputs, by in data.draw(st.lists(st.sampled_from(STEPS), max_size=4), "what others do meanwhile"):
         solo.propose(other, others_inputs, signer=data.draw(st.sampled_from(by)))
     present = looked_at(solo.regions(), transition, inputs)[0]
@@ -91,7 +91,7 @@ def test_a_decision_never_rests_on_a_state_of_its_part_that_the_caller_has_not_s
 def test_a_region_that_was_never_used_can_be_named_too() -> None:
     solo = working().fork()
     task = {"tasks": [{"id": "parser", "title": "Write the parser"}]}
-    blind = solo.propose("TASKS_ADDED", task, signer="op", head=PREFIX + "0" * 64)
+    blind = solo.propose("TASKS_ADDED", task, signer="op", head=HASH_PREFIX + "0" * 64)
     assert isinstance(blind, Refused) and blind.code is Code.STALE_STATE
     assert isinstance(solo.propose("TASKS_ADDED", task, signer="op", head=blind.part_hash), Accepted)
 
@@ -104,9 +104,9 @@ def test_agents_with_different_clocks_take_different_tasks_with_one_request_each
     solo.tick(1_000)
     clocks = (HLC(solo.now_ms, 0), HLC(solo.now_ms - 400, 0), HLC(solo.now_ms - 400, 0))
     for task, agent, clock in zip(TASKS, AGENTS, clocks, strict=True):
-        assert isinstance(claim(solo, task, agent, head=GENESIS, hlc=str(clock)), Accepted)
-        assert last_record(solo).decided_on == {f"Execution.Tasks.{task}": GENESIS}
-    stamps = [HLC.parse(wal.decode(each).hlc) for each in solo.source.records[solo.project]]
+        assert isinstance(claim(solo, task, agent, head=GENESIS_STATE_HASH, hlc=str(clock)), Accepted)
+        assert last_record(solo).decided_on == {f"Execution.Tasks.{task}": GENESIS_STATE_HASH}
+    stamps = [HLC.parse(wal.decode_wal_record(each).hlc) for each in solo.source.records[solo.project]]
     assert stamps == sorted(set(stamps)), "the steps of a project stay in order"
 
 
@@ -130,8 +130,8 @@ def test_a_verdict_needs_a_look_at_the_work() -> None:
     reviewer = owners["t1"]
     named = ["t2", "t3"]
     verdict = {"verdict": "approve", "tasks": named}
-    blind = solo.propose("EXECUTION_APPROVAL_RECORDED", verdict, signer=reviewer, head=GENESIS)
-    assert isinstance(blind, Refused) and blind.part_hash == hash_of_entries(
+    blind = solo.propose("EXECUTION_APPROVAL_RECORDED", verdict, signer=reviewer, head=GENESIS_STATE_HASH)
+    assert isinstance(blind, Refused) and blind.part_hash == hash_entries(
         {name: solo.regions().execution.tasks[name] for name in named}
     )
     solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": "approve", "tasks": ["t1"]}, signer=owners["t2"])
@@ -151,9 +151,9 @@ def test_a_step_on_head_is_recorded_as_before() -> None:
 
 
 def test_an_older_chart_judges_by_head_alone() -> None:
-    solo = Solo(next(chart for chart in packaged_chart().others if not chart.knows_parts))
+    solo = Solo(next(chart for chart in packaged_chart().others if not chart.supports_part_hashes))
     drive(solo, lambda r: r.execution.phase == "WORK")
-    for head in (GENESIS, task_hash(solo, "t1")):
+    for head in (GENESIS_STATE_HASH, task_hash(solo, "t1")):
         refused = claim(solo, "t1", "alice", head=head)
         assert isinstance(refused, Refused)
         assert (refused.code, refused.part_hash) == (Code.STALE_STATE, "")
@@ -164,16 +164,16 @@ def test_a_chart_that_names_an_unknown_entry_is_refused() -> None:
     row = chart.project.transitions["EXECUTION_TASK_CLAIMED"]._replace(entry=("jobs", "job"))
     project = chart.project._replace(transitions={row.name: row})
     with pytest.raises(ChartError, match=r"Execution has no jobs; .*TaskName has no job"):
-        bind(chart._replace(project=project))
+        check_chart_bindings(chart._replace(project=project))
 
 
 def test_the_sdk_names_the_same_parts() -> None:
     solo = working()
     held = solo.machine.project(solo.project)
     assert held is not None
-    served = {"Execution": canonical.parse(b"".join(state.served(held.regions, "Execution")))}
+    served = {"Execution": canonical.parse(b"".join(state.iter_region_json_chunks(held.regions, "Execution")))}
     seen = State(held.state_hash, "", 1, "n1", "n1", "local", served, held.region_hashes)
     assert seen.hash_of("Execution", "Tasks", "t1") == task_hash(solo, "t1")
-    pause = solo.propose("CONTROL_PAUSED", {"reason": "x"}, head=GENESIS)
+    pause = solo.propose("CONTROL_PAUSED", {"reason": "x"}, head=GENESIS_STATE_HASH)
     assert isinstance(pause, Refused)
     assert seen.hash_of("Pause") == pause.part_hash

@@ -23,8 +23,8 @@ def test_every_spelling_of_a_key_names_one_principal(key: bytes) -> None:
     assert tuple(spellings(key)) == FORMS
     for text in (*spellings(key).values(), "hmmm:pubkey:" + key.hex().upper()):
         assert principal.normalise(text) == wanted
-        assert principal.key_of(text) == key
-    assert principal.name_of(key) == wanted
+        assert principal.parse_public_key(text) == key
+    assert principal.format_principal(key) == wanted
 
 
 @given(KEYS, st.integers(min_value=8, max_value=51), st.sampled_from(ALPHABET))
@@ -32,13 +32,13 @@ def test_a_changed_peer_id_never_gives_the_same_key(key: bytes, at: int, charact
     """A peer id has no check digits, so a changed one may be another key, but never the same key."""
     text = peer_id(key)
     changed = text[:at] + character + text[at + 1 :]
-    assert (principal.key_of("hmmm:pubkey:" + changed) == key) is (changed == text)
+    assert (principal.parse_public_key("hmmm:pubkey:" + changed) == key) is (changed == text)
 
 
 @given(st.sampled_from(FORMS), KEYS, st.sampled_from([" ", "=", "A", "1", "\n"]))
 def test_a_key_with_text_after_it_is_not_a_key(form: str, key: bytes, more: str) -> None:
-    assert principal.key_of(spellings(key)[form] + more) is None
-    assert principal.key_of(more + spellings(key)[form]) is None
+    assert principal.parse_public_key(spellings(key)[form] + more) is None
+    assert principal.parse_public_key(more + spellings(key)[form]) is None
 
 
 # --- published examples -----------------------------------------------------------------------------------------------
@@ -81,7 +81,7 @@ def test_published_test_vectors_give_the_right_principals(
 )
 def test_published_peer_ids_are_written_back_as_they_were_read(peer: str) -> None:
     """Peer ids from libp2p's documents. Writing the key that was read gives the same text again."""
-    key = principal.key_of("hmmm:pubkey:" + peer)
+    key = principal.parse_public_key("hmmm:pubkey:" + peer)
     assert key is not None and peer_id(key) == peer
 
 
@@ -106,5 +106,5 @@ def test_published_peer_ids_are_written_back_as_they_were_read(peer: str) -> Non
     ],
 )
 def test_text_that_is_not_a_key_stays_unchanged(text: str) -> None:
-    assert principal.key_of(text) is None
+    assert principal.parse_public_key(text) is None
     assert principal.normalise(text) == text

@@ -8,12 +8,12 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
-from swoosh.project_status import Condition, Party, status_of
+from swoosh.project_status import ProjectCondition, ResponsibleParty, compute_project_status
 from tests.helpers.charts import released_chart
 
 
 def status(solo):
-    return status_of(solo.chart, solo.project, solo.regions(), solo.machine.registry, solo.now_ms)
+    return compute_project_status(solo.chart, solo.project, solo.regions(), solo.machine.registry, solo.now_ms)
 
 
 def in_phase(phase, chart=None, **settings):
@@ -46,7 +46,7 @@ def test_a_project_that_is_being_prepared_always_waits_for_something():
 def test_a_review_that_nobody_has_begun_waits_for_a_person_with_both_remedies():
     solo = in_phase("REVIEW")
     [awaited] = status(solo).waiting_for
-    assert (awaited.who, awaited.needs_person) == (Party.OPERATOR, True)
+    assert (awaited.who, awaited.needs_person) == (ResponsibleParty.OPERATOR, True)
     review, setting = (each.command for each in awaited.remedies)
     assert review == "swoosh review --project default"
     type_proposal(solo, setting)
@@ -61,9 +61,11 @@ def test_a_review_waits_for_members_until_they_have_all_judged_without_deciding(
         ("carol", "approve", ["t2"]),
     ]:
         solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": verdict, "tasks": tasks}, signer=signer)
-        assert [each.who for each in status(solo).waiting_for] == [Party.MEMBERS]
+        assert [each.who for each in status(solo).waiting_for] == [ResponsibleParty.MEMBERS]
     solo.propose("EXECUTION_APPROVAL_RECORDED", {"verdict": "reject", "tasks": ["t1"], "reason": "no"}, signer="carol")
-    assert [(each.who, each.what) for each in status(solo).waiting_for] == [(Party.OPERATOR, "verdicts on 1 task")]
+    assert [(each.who, each.what) for each in status(solo).waiting_for] == [
+        (ResponsibleParty.OPERATOR, "verdicts on 1 task")
+    ]
 
 
 def test_an_operators_verdict_does_not_hand_the_rest_of_the_review_to_the_members():
@@ -77,7 +79,7 @@ def test_a_schedule_that_never_opens_the_window_is_named_as_the_cause():
     schedule = {"origin_ms": 0, "period_ms": 1_000, "phases": [{"class": "work", "from_ms": 0, "to_ms": 1_000}]}
     solo.propose("SETTING_SET", {"name": "tidal_schedule", "value": schedule})
     [awaited] = status(solo).waiting_for
-    assert (awaited.who, awaited.what) == (Party.ADMIN, "a tidal schedule that opens the review window")
+    assert (awaited.who, awaited.what) == (ResponsibleParty.ADMIN, "a tidal schedule that opens the review window")
     type_proposal(solo, awaited.remedies[0].command)
     assert status(solo).waiting_for[0].step == "EXECUTION_APPROVAL_RECORDED"
 
@@ -98,7 +100,7 @@ def test_a_step_whose_window_is_closed_waits_for_the_clock():
     solo = in_phase("WORK")
     steer.drive(solo, lambda regions: all(task.state == "DONE" for task in regions.execution.tasks.values()))
     [awaited] = status(solo).waiting_for
-    assert (awaited.who, awaited.step) == (Party.CLOCK, "EXECUTION_REVIEW_OPENED")
+    assert (awaited.who, awaited.step) == (ResponsibleParty.CLOCK, "EXECUTION_REVIEW_OPENED")
     solo.tick(awaited.opens_in_ms)
     assert isinstance(solo.propose("EXECUTION_REVIEW_OPENED"), Accepted)
 
@@ -106,9 +108,9 @@ def test_a_step_whose_window_is_closed_waits_for_the_clock():
 @pytest.mark.parametrize(
     ("transition", "inputs", "condition"),
     [
-        ("CONTROL_PAUSED", {"reason": "it's `late`"}, Condition.HELD),
-        ("ENVIRONMENT_DEGRADED", {"reason": "maintenance"}, Condition.DEGRADED),
-        ("COUNCIL_MEMBER_EJECTED", {"role": "lead", "reason": "gone"}, Condition.RUNNING),
+        ("CONTROL_PAUSED", {"reason": "it's `late`"}, ProjectCondition.HELD),
+        ("ENVIRONMENT_DEGRADED", {"reason": "maintenance"}, ProjectCondition.DEGRADED),
+        ("COUNCIL_MEMBER_EJECTED", {"role": "lead", "reason": "gone"}, ProjectCondition.RUNNING),
     ],
 )
 def test_the_offered_command_ends_the_wait_for_an_operator(transition, inputs, condition):
@@ -117,17 +119,17 @@ def test_the_offered_command_ends_the_wait_for_an_operator(transition, inputs, c
     assert status(solo).condition is condition
     [awaited] = [each for each in status(solo).waiting_for if each.needs_person]
     type_proposal(solo, awaited.remedies[-1].command)
-    assert (status(solo).condition, status(solo).needs_person) == (Condition.RUNNING, False)
+    assert (status(solo).condition, status(solo).needs_person) == (ProjectCondition.RUNNING, False)
 
 
 def test_where_tools_and_a_receiver_are_known_a_new_project_waits_for_an_operator_and_not_the_helper():
     solo = Solo(the_chart())
     steer.drive(solo, lambda regions: regions.ingestion.phase == "READY" and regions.council.phase == "TOOLING_SYNC")
-    assert {each.who for each in status(solo).waiting_for} == {Party.HELPER}
+    assert {each.who for each in status(solo).waiting_for} == {ResponsibleParty.HELPER}
     solo.fact("tool", "git", {"reachable": True, "version": "2"})
     solo.fact("capacity", "default", {"units_free": 9})
     tools, assets = status(solo).waiting_for
-    assert (tools.who, assets.who) == (Party.OPERATOR, Party.OPERATOR)
+    assert (tools.who, assets.who) == (ResponsibleParty.OPERATOR, ResponsibleParty.OPERATOR)
     assert assets.remedies[0].command == "swoosh worker provision --no-assets --project default"
     type_proposal(solo, tools.remedies[0].command)
     assert status(solo).waiting_for == (assets,)
@@ -143,8 +145,8 @@ def test_a_board_waits_for_its_tasks_and_a_closed_project_for_nothing():
     solo.propose("TASK_CLAIMED", {"task": "a", "agent": "ada", "lease_ms": 60_000})
     solo.propose("TASK_RETURNED", {"task": "a", "outcome": "question", "reason": "Which one?"})
     assert [(each.who, each.what) for each in status(solo).waiting_for] == [
-        (Party.OPERATOR, "a decision about 1 task"),
-        (Party.AGENTS, "claims to 1 task on its board"),
+        (ResponsibleParty.OPERATOR, "a decision about 1 task"),
+        (ResponsibleParty.AGENTS, "claims to 1 task on its board"),
     ]
     solo.propose("PROJECT_CLOSED", {"reason": "enough"})
-    assert (status(solo).condition, status(solo).waiting_for) == (Condition.CLOSED, ())
+    assert (status(solo).condition, status(solo).waiting_for) == (ProjectCondition.CLOSED, ())

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from swoosh import limits, quorum, signing
 from swoosh.hashing import is_hex
-from swoosh.principal import key_of, name_of
+from swoosh.principal import format_principal, parse_public_key
 
 CLUSTER_ID, PROJECT = "swoosh-" + "0" * 32, "alpha"
 SET, OTHER_SET = "sha256-" + "a" * 64, "sha256-" + "b" * 64
 KEY = Ed25519PrivateKey.from_private_bytes(b"e" * 32)
-VOTER = name_of(KEY.public_key().public_bytes_raw())
+VOTER = format_principal(KEY.public_key().public_bytes_raw())
 MEMBERS = [("lead", "ada", "key-a"), ("dev", "bo", "key-b")]
 
 
@@ -27,8 +27,8 @@ def good(transition: str, inputs: dict[str, Any], project: str = PROJECT) -> lis
     """The voters whose vote verifies, as admission finds them."""
     return [
         vote.voter
-        for vote in quorum.votes_in(transition, inputs, CLUSTER_ID, project)
-        if signing.verify(key_of(vote.voter) or b"", vote.preimage, vote.signature)
+        for vote in quorum.extract_votes(transition, inputs, CLUSTER_ID, project)
+        if signing.verify(parse_public_key(vote.voter) or b"", vote.preimage, vote.signature)
     ]
 
 
@@ -76,14 +76,14 @@ def test_a_vote_is_valid_only_for_its_own_motion(transition: str, vote: str, mor
     ],
 )
 def test_malformed_inputs_contain_no_votes(inputs: dict[str, Any]) -> None:
-    assert quorum.votes_in("COUNCIL_REELECTION_CALLED", inputs, CLUSTER_ID, PROJECT) == []
+    assert quorum.extract_votes("COUNCIL_REELECTION_CALLED", inputs, CLUSTER_ID, PROJECT) == []
 
 
 def test_votes_beyond_the_maximum_number_of_electors_are_ignored() -> None:
     inputs = {"election": 3, "member_set_hash": SET, "votes": [signed("reelect")] * limits.ELECTORS_MAX}
-    assert len(quorum.votes_in("COUNCIL_REELECTION_CALLED", inputs, CLUSTER_ID, PROJECT)) == limits.ELECTORS_MAX
+    assert len(quorum.extract_votes("COUNCIL_REELECTION_CALLED", inputs, CLUSTER_ID, PROJECT)) == limits.ELECTORS_MAX
 
 
 def test_other_transitions_contain_no_votes() -> None:
     inputs = {"election": 3, "member_set_hash": SET, "votes": [signed("approve")]}
-    assert quorum.votes_in("EXECUTION_APPROVED", inputs, CLUSTER_ID, PROJECT) == []
+    assert quorum.extract_votes("EXECUTION_APPROVED", inputs, CLUSTER_ID, PROJECT) == []

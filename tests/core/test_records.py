@@ -14,19 +14,19 @@ from hypothesis import strategies as st
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import agreement, drive
 from swoosh import addresses, canonical, decision, entry, state, submission, wal
-from swoosh.addresses import Grammar
+from swoosh.addresses import AddressGrammar
 from swoosh.entry import (
-    BatchItem,
     CheckpointItem,
-    DeliveredItem,
     FactItem,
+    HashRequestItem,
     LogEntry,
-    MarkItem,
-    PassedOverItem,
+    OutboxDeliveredItem,
+    OutboxSkippedItem,
     ProposalItem,
+    SignedBatchItem,
 )
-from swoosh.errors import Corrupt
-from swoosh.hashing import PREFIX, digest, digest_hex
+from swoosh.errors import CorruptDataError
+from swoosh.hashing import HASH_PREFIX, compute_hex_digest, digest
 from swoosh.outcome import Accepted
 from tests.helpers.walk import At, walk
 
@@ -34,13 +34,15 @@ SENT = st.binary(max_size=40)
 WHO = st.text(max_size=10)
 PROPOSALS = st.builds(ProposalItem, SENT, st.booleans(), st.lists(WHO, max_size=3).map(tuple))
 ITEMS = (
-    PROPOSALS | st.builds(FactItem, SENT) | st.builds(BatchItem, WHO, WHO, st.lists(PROPOSALS, max_size=3).map(tuple))
+    PROPOSALS
+    | st.builds(FactItem, SENT)
+    | st.builds(SignedBatchItem, WHO, WHO, st.lists(PROPOSALS, max_size=3).map(tuple))
 )
 NOTES = (
-    st.builds(MarkItem)
+    st.builds(HashRequestItem)
     | st.builds(CheckpointItem, st.integers(0, 2**63), WHO, st.lists(WHO, max_size=3).map(tuple))
-    | st.builds(DeliveredItem, WHO, st.lists(st.tuples(WHO, st.integers(0, 2**63)), max_size=3).map(tuple))
-    | st.builds(PassedOverItem, WHO, WHO, st.integers(0, 2**63), WHO, WHO)
+    | st.builds(OutboxDeliveredItem, WHO, st.lists(st.tuples(WHO, st.integers(0, 2**63)), max_size=3).map(tuple))
+    | st.builds(OutboxSkippedItem, WHO, WHO, st.integers(0, 2**63), WHO, WHO)
 )
 ENTRIES = st.builds(
     LogEntry, WHO, WHO, st.integers(0, 2**63), st.integers(0, 2**63), st.lists(ITEMS | NOTES, max_size=4).map(tuple)
@@ -66,9 +68,9 @@ def records() -> list[bytes]:
 @given(ENTRIES)
 def test_an_entry_is_read_back_as_it_was_written(written: LogEntry) -> None:
     data = entry.encode(written)
-    assert entry.decode(data) == written
-    assert entry.stamp_of(data) == written.stamp_us
-    assert entry.encode(entry.decode(data)) == data
+    assert entry.decode_entry(data) == written
+    assert entry.read_entry_stamp_us(data) == written.stamp_us
+    assert entry.encode(entry.decode_entry(data)) == data
 
 
 @given(st.lists(ITEMS, max_size=4))
@@ -78,10 +80,10 @@ def test_items_are_read_back_as_they_were_forwarded(items: list[Any]) -> None:
 
 @given(st.binary(max_size=80))
 def test_any_bytes_are_an_entry_or_corrupt(data: bytes) -> None:
-    for read in (entry.decode, entry.stamp_of, entry.unpack_items):
+    for read in (entry.decode_entry, entry.read_entry_stamp_us, entry.unpack_items):
         try:
             read(data)
-        except Corrupt as error:
+        except CorruptDataError as error:
             assert str(error)
 
 
@@ -89,20 +91,20 @@ def test_any_bytes_are_an_entry_or_corrupt(data: bytes) -> None:
 
 
 def test_the_records_of_a_project_are_one_chain() -> None:
-    wal.check_chain(records(), state_pre_hash=state.GENESIS_HASH)
-    decoded = [wal.decode(data) for data in records()]
+    wal.check_chain(records(), state_pre_hash=state.EMPTY_PROJECT_STATE_HASH)
+    decoded = [wal.decode_wal_record(data) for data in records()]
     assert [record.seq for record in decoded] == list(range(1, len(decoded) + 1))
     assert decoded[-1].state_post_hash == lived().head("atlas")
     assert [wal.encode(record) for record in decoded] == records()
 
 
 def test_a_later_part_of_the_chain_can_be_checked_alone() -> None:
-    wal.check_chain(records()[5:], prev_record_hash=wal.record_hash(records()[4]))
+    wal.check_chain(records()[5:], prev_record_hash=wal.compute_record_hash(records()[4]))
 
 
 def broken_at(position: int, **changes: Any) -> list[bytes]:
     chain = list(records())
-    chain[position] = wal.encode(msgspec.structs.replace(wal.decode(chain[position]), **changes))
+    chain[position] = wal.encode(msgspec.structs.replace(wal.decode_wal_record(chain[position]), **changes))
     return chain
 
 
@@ -119,7 +121,7 @@ def broken_at(position: int, **changes: Any) -> list[bytes]:
     ids=["first cut off", "one left out", "two exchanged", "one rewritten", "another state", "no record"],
 )
 def test_a_broken_chain_is_refused_with_the_place_of_the_fault(chain: Any, reason: str) -> None:
-    with pytest.raises(Corrupt, match=reason):
+    with pytest.raises(CorruptDataError, match=reason):
         wal.check_chain(chain())
 
 
@@ -134,7 +136,7 @@ def decisions() -> list[decision.DecisionRecord]:
 def test_a_decision_record_depends_only_on_its_wal_record() -> None:
     previous = ""
     for data, held in zip(records(), decisions(), strict=True):
-        derived = decision.derive(wal.decode(data), wal.record_hash(data), previous)
+        derived = decision.derive_decision_record(wal.decode_wal_record(data), wal.compute_record_hash(data), previous)
         assert decision.encode(derived) == lived().source.decisions[held.dr_id]
         previous = derived.dr_id
 
@@ -142,31 +144,31 @@ def test_a_decision_record_depends_only_on_its_wal_record() -> None:
 def test_the_id_of_a_decision_record_is_its_hash_without_the_id() -> None:
     for held in decisions():
         fields = {name: value for name, value in msgspec.to_builtins(held).items() if name != "dr_id"}
-        assert held.dr_id == PREFIX + digest_hex("dr", canonical.encode(fields))
+        assert held.dr_id == HASH_PREFIX + compute_hex_digest("dr", canonical.encode(fields))
 
 
 @pytest.mark.parametrize("path", ["guards.quorum_certificate.reasons", "guards.quorum_certificate", "guards.*.reasons"])
 def test_redaction_replaces_texts_and_keeps_the_proof(path: str) -> None:
-    data = next(each for each in records() if wal.decode(each).transition_name == "COUNCIL_QUORUM_CERT")
-    record, link = wal.decode(data), wal.record_hash(data)
+    data = next(each for each in records() if wal.decode_wal_record(each).transition_name == "COUNCIL_QUORUM_CERT")
+    record, link = wal.decode_wal_record(data), wal.compute_record_hash(data)
     (said,) = (outcome.reasons for outcome in record.guard_outcomes if outcome.name == "quorum_certificate")
-    whole = decision.derive(record, link, "")
-    derived = decision.derive(record, link, "", [path, "signer", "state_post_hash", "no.such.path"])
+    whole = decision.derive_decision_record(record, link, "")
+    derived = decision.derive_decision_record(record, link, "", [path, "signer", "state_post_hash", "no.such.path"])
     assert said[0] in whole.justification and whole.redactions == ()
     assert said[0].encode() not in decision.encode(derived), "nor in the justification, which is made of the reasons"
     named = {f"guards.{outcome.name}.reasons" for outcome in record.guard_outcomes if outcome.reasons}
     assert set(derived.redactions) == (named if "*" in path else {path})
     assert (derived.signer, derived.state_post_hash, derived.record_hash) == (whole.signer, whole.state_post_hash, link)
-    assert decision.derive(record, link, "", derived.redactions) == derived, "as verify derives it"
-    silent = decision.derive(record, link, "", ["justification"])
-    assert (silent.justification, silent.redactions) == (decision.REDACTED, ("justification",))
+    assert decision.derive_decision_record(record, link, "", derived.redactions) == derived, "as verify derives it"
+    silent = decision.derive_decision_record(record, link, "", ["justification"])
+    assert (silent.justification, silent.redactions) == (decision.REDACTED_PLACEHOLDER, ("justification",))
 
 
 @pytest.mark.parametrize(
     ("key", "op_class"), [("goal:7:elect:1", "elect"), ("goal:7:elect:1:2", "elect"), ("a:b:c", ""), ("key", "")]
 )
 def test_the_op_class_is_the_third_part_of_a_key_of_four(key: str, op_class: str) -> None:
-    assert decision.op_class(key) == op_class
+    assert decision.extract_op_class(key) == op_class
 
 
 # --- rows -------------------------------------------------------------------------------------------------------------
@@ -189,11 +191,11 @@ def test_a_store_without_the_row_of_default_rules_is_read() -> None:
         assert isinstance(solo.propose("TASKS_CONFIGURED", {"approvals": approvals}), Accepted)
         project = solo.machine.project("atlas")
         assert project is not None
-        rows.append({path: data for path, data in state.rows_changed(None, project) if data is not None})
+        rows.append({path: data for path, data in state.iter_changed_rows(None, project) if data is not None})
     board = ("atlas", "tasks")
     assert rows[1].pop(board) != rows[0][board]
     for left in ({}, {board: rows[0][board]}):
-        assert state.project_from_rows("atlas", (rows[1] | left).items()) == solo.machine.project("atlas")
+        assert state.load_project_from_rows("atlas", (rows[1] | left).items()) == solo.machine.project("atlas")
 
 
 def test_a_transition_writes_only_the_rows_it_changed() -> None:
@@ -202,7 +204,7 @@ def test_a_transition_writes_only_the_rows_it_changed() -> None:
     drive(solo, lambda r: r.execution.phase == "WORK")
     after = solo.machine.project("atlas")
     assert before is not None and after is not None
-    written = {path[1] for path, _ in state.rows_changed(before, after) if len(path) > 1}
+    written = {path[1] for path, _ in state.iter_changed_rows(before, after) if len(path) > 1}
     assert written == {"execution", "results", "epoch", "hlc_last"}
 
 
@@ -234,10 +236,10 @@ def test_each_submission_has_its_own_record_with_the_hash_as_id() -> None:
     assert first.submission_id != second.submission_id
     for held in (first, second):
         fields = {name: value for name, value in msgspec.to_builtins(held).items() if name != "submission_id"}
-        assert held.submission_id == PREFIX + digest_hex("submission", canonical.encode(fields))
+        assert held.submission_id == HASH_PREFIX + compute_hex_digest("submission", canonical.encode(fields))
         assert held.content_hash == digest("artifacts", [each.content_hash for each in held.artifacts])
         for address in (held.ucxl_address, *(each.ucxl_address for each in held.artifacts)):
-            addresses.check(address, "address", Grammar.GO)
+            addresses.check(address, "address", AddressGrammar.GO)
 
 
 # --- free text stays out of Decision Records --------------------------------------------------------------------------

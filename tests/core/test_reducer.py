@@ -16,7 +16,7 @@ from chaos.workload.steer import drive, license_fact, step
 from swoosh import canonical, entry, facts, invariants, limits, state
 from swoosh.catalog import EFFECTS
 from swoosh.entry import LogEntry, ProposalItem
-from swoosh.errors import Corrupt, InvariantBroken
+from swoosh.errors import CorruptDataError, InvariantBroken
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.reducer import Place
@@ -51,7 +51,9 @@ def test_any_bytes_give_an_outcome_and_change_nothing(data: bytes) -> None:
     solo = at_work()
     before = solo.machine.cluster_hash
     whole = solo.feed(solo.machine.position.index + 1, TERM, data)
-    inside = solo.apply(ProposalItem(data), entry.FactItem(data), entry.BatchItem("who", "", (ProposalItem(data),)))
+    inside = solo.apply(
+        ProposalItem(data), entry.FactItem(data), entry.SignedBatchItem("who", "", (ProposalItem(data),))
+    )
     assert all(isinstance(outcome, Refused) for outcome in whole.outcomes) and len(inside.outcomes) == 3
     assert changed_nothing(whole) and changed_nothing(inside) and solo.machine.cluster_hash == before
 
@@ -125,12 +127,12 @@ def test_an_effect_that_raises_gives_the_same_internal_error_on_every_node(monke
 
 def test_a_fact_check_that_raises_gives_internal(monkeypatch: pytest.MonkeyPatch) -> None:
     solo = at_work().fork()
-    monkeypatch.setattr(facts, "refusal", lambda *_, **__: 1 // 0)
+    monkeypatch.setattr(facts, "explain_fact_refusal", lambda *_, **__: 1 // 0)
     outcome = solo.fact(*license_fact(solo))
     assert isinstance(outcome, Refused) and (outcome.code, outcome.reasons) == (Code.INTERNAL, ("ZeroDivisionError",))
 
 
-@pytest.mark.parametrize("unwell", [MemoryError, RecursionError, OSError, SystemError, Corrupt])
+@pytest.mark.parametrize("unwell", [MemoryError, RecursionError, OSError, SystemError, CorruptDataError])
 def test_faults_of_the_process_are_raised_and_not_returned(
     monkeypatch: pytest.MonkeyPatch, unwell: type[Exception]
 ) -> None:
@@ -139,7 +141,7 @@ def test_faults_of_the_process_are_raised_and_not_returned(
 
     solo = at_work().fork()
     monkeypatch.setitem(EFFECTS, "record_pause", fails)
-    monkeypatch.setattr(facts, "refusal", fails)
+    monkeypatch.setattr(facts, "explain_fact_refusal", fails)
     before = solo.machine.position
     with pytest.raises(unwell):
         solo.apply(solo.item(solo.document("CONTROL_PAUSED", {"reason": "audit"})))
@@ -152,27 +154,27 @@ def test_notes_change_nothing_and_have_no_outcome() -> None:
     solo = at_work().fork()
     before, kept = solo.machine.cluster_hash, entry.CheckpointItem(7, "sha256-x", ("n1", "n2"))
     data = entry.encode(
-        LogEntry(solo.chart.hash, "n1", TERM, solo.machine.position.stamp_us + 1, (entry.MarkItem(), kept))
+        LogEntry(solo.chart.hash, "n1", TERM, solo.machine.position.stamp_us + 1, (entry.HashRequestItem(), kept))
     )
     applied = solo.feed(solo.machine.position.index + 1, TERM, data)
     assert changed_nothing(applied) and applied.outcomes == () and solo.machine.cluster_hash == before
-    assert applied.notes == (entry.MarkItem(), kept)
+    assert applied.notes == (entry.HashRequestItem(), kept)
 
 
 def test_a_node_cannot_forward_a_note_to_another() -> None:
-    mixed = entry.encode(LogEntry("c", "n1", TERM, 1, (entry.MarkItem(),)))
-    assert entry.decode(mixed).items == (entry.MarkItem(),)
-    with pytest.raises(Corrupt):
-        entry.unpack_items(entry.pack_items([entry.MarkItem()]))  # type: ignore[list-item]
+    mixed = entry.encode(LogEntry("c", "n1", TERM, 1, (entry.HashRequestItem(),)))
+    assert entry.decode_entry(mixed).items == (entry.HashRequestItem(),)
+    with pytest.raises(CorruptDataError):
+        entry.unpack_items(entry.pack_items([entry.HashRequestItem()]))  # type: ignore[list-item]
 
 
 @pytest.mark.parametrize(
     ("spoil", "law"),
     [
         (lambda r: {"policy": state.Policy(quarantined=True)}, "Policy.Quarantined is True in phase CLEAR"),
-        (lambda r: {"boot": state.Boot(phase="LICENSED")}, "Boot.Licensed is False in phase LICENSED"),
+        (lambda r: {"boot": state.BootRegion(phase="LICENSED")}, "Boot.Licensed is False in phase LICENSED"),
         (lambda r: {"execution": state.Execution(phase="WORK")}, "execution in WORK without a plan"),
-        (lambda r: {"lifecycle": state.Lifecycle()}, "execution in WORK while the lifecycle is in BOOT"),
+        (lambda r: {"lifecycle": state.LifecycleRegion()}, "execution in WORK while the lifecycle is in BOOT"),
         (lambda r: {"council": state.Council(phase="READY")}, "the certificate does not match the elected set"),
         (lambda r: {"hlc_last": state.HlcLast()}, "time went from"),
         (lambda r: {"epoch": {}}, "epochs are {}, expected was"),
@@ -232,11 +234,11 @@ def test_a_leader_drops_pending_results_when_another_entry_is_committed() -> Non
         solo.item(solo.document(name, {"reason": "one of two"}))
         for name in ("CONTROL_PAUSED", "EXECUTION_PLAN_CHANGED")
     )
-    layer, place = pending.open(), Place(index, TERM, stamp)
-    judged = layer.judge(place, pause)
+    layer, place = pending.open_overlay(), Place(index, TERM, stamp)
+    judged = layer.evaluate_item(place, pause)
     pending.push(place, entry.encode(LogEntry(solo.chart.hash, "n1", TERM, stamp, (pause,))), layer, judged)
     data = entry.encode(LogEntry(solo.chart.hash, "n2", TERM + 1, stamp + 1, (other, pause)))
     applied = solo.feed(index, TERM + 1, data)
     assert [type(outcome) for outcome in (*judged, *applied.outcomes)] == [Accepted, Accepted, Refused]
     assert follower.feed(index, TERM + 1, data) == applied
-    assert pending.open().project("default") is solo.machine.project("default")
+    assert pending.open_overlay().project("default") is solo.machine.project("default")

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from chaos.workload.solo import the_chart
-from swoosh.outcome import HOLDS, Accepted, Code, ItemOutcome, Refused
+from swoosh.outcome import CLOSED_GATE_REASONS, Accepted, Code, ItemOutcome, Refused
 from tests.helpers.scenario import Scenario, blocks, rewritten
 
 FOLDER = Path(__file__).parent.parent / "scenarios"
@@ -68,7 +68,7 @@ def test_every_transition_is_refused_in_a_wrong_phase() -> None:
 
 
 def test_every_guard_refuses_and_passes_in_a_story() -> None:
-    guards = the_chart().names()["guard"]
+    guards = the_chart().collect_rule_names()["guard"]
     judged = [guard for outcome in outcomes() for guard in getattr(outcome, "guard_outcomes", ())]
     demand(guards - {guard.name for guard in judged if guard.ok}, "guards that never pass")
     failing = {outcome.failing_guard or "" for outcome in refusals()}
@@ -80,7 +80,11 @@ def test_every_gate_refuses_in_a_story() -> None:
     closed = {
         gate.name
         for gate in the_chart().gates
-        if any(HOLDS[region, phase] in told for region, phases in gate.closed_while.items() for phase in phases)
+        if any(
+            CLOSED_GATE_REASONS[region, phase] in told
+            for region, phases in gate.closed_while.items()
+            for phase in phases
+        )
     }
     demand({gate.name for gate in the_chart().gates} - closed, "gates never met closed")
 

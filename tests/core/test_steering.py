@@ -18,7 +18,7 @@ WORK, NAMES = "1" * 40, ("a", "b", "c")
     [(0, "$0.00"), (1, "under $0.01"), (14_999, "$0.01"), (995_000, "$1.00"), (1_204_500_000, "$1,204.50")],
 )
 def test_money_is_rounded_to_cents(micros, text):
-    assert budgets.money_text(micros) == text
+    assert budgets.format_dollars(micros) == text
 
 
 def test_only_the_latest_days_and_messages_are_kept():
@@ -106,7 +106,7 @@ def test_the_sums_agree_and_budgets_hold_in_a_random_history(seed):
         board = story.solo.regions().tasks
         task = board.entries[name]
         if task.claims > before.entries[name].claims:
-            assert not budgets.day_spent(before.rules, before.usage, task.since_ms)
+            assert not budgets.describe_spent_day_budget(before.rules, before.usage, task.since_ms)
         for each in board.entries.values():
             assert each.state != "OPEN" or not budgets.task_spent(board.rules, each)
         attempts |= {(name, each.role, each.number, each.ended_ms): each for each in task.attempts or ()}

@@ -7,7 +7,7 @@ from typing import Any
 import click
 import pytest
 
-from cluster.cli.options import read_object
+from cluster.cli.options import read_json_object
 from swoosh import text
 
 BRIEF = "Überblick\r\nzwei\n"
@@ -16,8 +16,8 @@ DIGITS = "9" * 5_000
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_marked_text_is_read_without_its_mark(encoding: str) -> None:
-    assert text.decode(BRIEF.encode(encoding)) == BRIEF
-    assert text.decode(b"\xfe\xff" + BRIEF.encode("utf-16-be")) == BRIEF
+    assert text.decode_text_file(BRIEF.encode(encoding)) == BRIEF
+    assert text.decode_text_file(b"\xfe\xff" + BRIEF.encode("utf-16-be")) == BRIEF
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_marked_text_is_read_without_its_mark(encoding: str) -> None:
 )
 def test_other_text_is_refused_with_the_cause(data: bytes, why: str) -> None:
     with pytest.raises(ValueError, match=why):
-        text.decode(data)
+        text.decode_text_file(data)
 
 
 @pytest.mark.parametrize(
@@ -61,6 +61,6 @@ def test_a_fault_in_an_option_names_the_file(tmp_path: Path) -> None:
     file = tmp_path / "inputs.json"
     file.write_text('{"a": 1,}')
     with pytest.raises(click.BadParameter, match=rf"--inputs: {file}: line 1: remove the comma"):
-        read_object(f"@{file}", "--inputs")
+        read_json_object(f"@{file}", "--inputs")
     with pytest.raises(click.BadParameter, match=r"absent: No such file or directory$"):
-        read_object("@absent", "--inputs")
+        read_json_object("@absent", "--inputs")

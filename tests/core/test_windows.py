@@ -8,25 +8,25 @@ from msgspec.structs import replace
 
 from chaos.workload.solo import START_MS, Solo, the_chart
 from swoosh import windows
-from swoosh.catalog import Registry
+from swoosh.catalog import SharedRegistry
 from swoosh.hlc import duration_text
 from swoosh.settings import WINDOW_CLASSES, tidal_schedule
-from swoosh.state import Settings
+from swoosh.state import SettingsRegion
 
 
 @cache
-def registry() -> Registry:
+def registry() -> SharedRegistry:
     return Solo(the_chart()).machine.registry
 
 
-def tide(**schedule: object) -> Registry:
-    settings = Settings(values={"window_source": "tidal", "tidal_schedule": schedule})
+def tide(**schedule: object) -> SharedRegistry:
+    settings = SettingsRegion(values={"window_source": "tidal", "tidal_schedule": schedule})
     return registry()._replace(cluster=replace(registry().cluster, settings=settings))
 
 
 @given(st.integers(min_value=0, max_value=2**50), st.integers(min_value=100, max_value=10**9))
 def test_the_standard_period_is_split_between_plan_and_review(now_ms: int, period_ms: int) -> None:
-    window = windows.current(tide(**tidal_schedule(period_ms)), now_ms)
+    window = windows.find_current_window(tide(**tidal_schedule(period_ms)), now_ms)
     assert window is not None
     assert window.id == f"tidal:{now_ms // period_ms}"
     assert ("work" in window.open) != ("review" in window.open)
@@ -37,15 +37,15 @@ def test_the_standard_period_is_split_between_plan_and_review(now_ms: int, perio
 def test_a_refusal_says_when_the_tide_opens_next(now_ms: int, window_class: str) -> None:
     schedule = tidal_schedule(60_000)
     board = tide(**schedule)
-    window = windows.current(board, now_ms)
+    window = windows.find_current_window(board, now_ms)
     assert window is not None
     active = window.id if window_class == "reverb" else ""
     closed = windows.verdict(window_class, window.id, active, board, now_ms)
-    wait = windows.opens_in_ms(schedule, window_class, now_ms)
+    wait = windows.compute_ms_until_tide_opens(schedule, window_class, now_ms)
     assert wait is not None
     if not closed.ok:
         assert closed.reason.endswith(f"opens in {duration_text(wait)}")
-        later, before = (windows.current(board, now_ms + each) for each in (wait, wait - 1))
+        later, before = (windows.find_current_window(board, now_ms + each) for each in (wait, wait - 1))
         assert later is not None and window_class in later.open
         assert before is not None and window_class not in before.open
 

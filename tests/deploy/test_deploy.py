@@ -26,7 +26,7 @@ from cluster import config
 from cluster.cli import main
 from cluster.http import responses
 from cluster.runtime.exits import ExitCode
-from swoosh.outcome import Code, Refused, Unavailable, unknown
+from swoosh.outcome import Code, Refused, Unavailable, build_unknown_outcome
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -72,7 +72,10 @@ def test_haproxy_accepts_its_configuration(path: Path, variables: dict[str, str]
 @pytest.mark.parametrize(
     ("name", "answer"),
     [
-        ("outcome-unknown", unknown("the load balancer has no node's answer; a node may have been sent the request")),
+        (
+            "outcome-unknown",
+            build_unknown_outcome("the load balancer has no node's answer; a node may have been sent the request"),
+        ),
         ("malformed", Refused(Code.MALFORMED, ("the load balancer cannot read this as HTTP",))),
         ("too-slow", Refused(Code.TOO_SLOW, ("head and body did not arrive within 15 s",))),
         ("rate-limited", Unavailable(Code.RATE_LIMITED, admitted=False, reason=TOO_MANY)),
@@ -80,12 +83,12 @@ def test_haproxy_accepts_its_configuration(path: Path, variables: dict[str, str]
 )
 def test_the_load_balancer_has_the_same_error_answers_as_a_node(name: str, answer: Any) -> None:
     head, _, body = (ANSWERS / f"{name}.http").read_bytes().partition(b"\r\n\r\n")
-    status, document = responses.document(answer)
+    status, document = responses.build_status_and_body(answer)
     assert json.loads(body) == json.loads(json.dumps(document))
     first, *lines = head.decode().split("\r\n")
     headers = dict(line.split(": ") for line in lines)
     assert first.startswith(f"HTTP/1.1 {int(status)} ")
-    assert headers["Content-Length"] == str(len(body)) and headers["Content-Type"] == responses.JSON
+    assert headers["Content-Length"] == str(len(body)) and headers["Content-Type"] == responses.JSON_MEDIA_TYPE
     assert headers["Connection"] == "close", "HAProxy hangs up after most of these; a client must know before"
     assert headers.get("Retry-After") == ("1" if status in (429, 503) else None)
 
@@ -221,8 +224,8 @@ def test_the_command_in_the_compose_file_makes_the_cluster_it_starts(compose: di
         for name in ("genesis.json", "license.json"):
             shutil.copy(tmp_path / "cluster" / name, app)
         told = {name: value.replace("/app/", f"{app}/") for name, value in service["environment"].items()}
-        found = config.load(app / "data" / "swoosh.toml", told)
-        assert found.notices == () and found.genesis() and found.license_path.exists()
+        found = config.load_config(app / "data" / "swoosh.toml", told)
+        assert found.notices == () and found.load_genesis() and found.license_path.exists()
         assert found.http == ("", 8080) and found.store_path.exists()
         assert found.members[f"node-{number}"] == (f"swoosh-{number}", 8180) and found.peer == ("", 8180)
 

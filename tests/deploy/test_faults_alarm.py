@@ -11,22 +11,22 @@ from pathlib import Path
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from cluster.http.health import gauges
-from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
+from cluster.http.health import collect_node_gauges
+from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
 from cluster.node.parts import NodeIntervals
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
 from cluster.providers.system import ProviderContext
 from cluster.runtime.randomness import SeededEntropy
-from cluster.shhh.policy import BUILT_IN, decode
+from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.scanner import Scanner
 from cluster.storage.store import Store
 from cluster.telemetry.metrics import Metrics
 from swoosh import entry as log_entry
 from swoosh.entry import LogEntry
 from swoosh.hashing import digest
-from swoosh.machine import HeadSummary
+from swoosh.machine import ProjectHeadHashes
 from tests.helpers.group import Group, NodeHost, accepted
 from tests.helpers.needs import needs
 from tests.helpers.secrets import nothing_redacted
@@ -39,8 +39,8 @@ pytestmark = needs("promtool")
 def scraped(host: NodeHost) -> Iterator[dict[str, str]]:
     """What this node shows of the metrics in the rules, as series that stay so for ten minutes."""
     metrics = Metrics(host.node.chart)
-    metrics.observe(lambda: gauges(host.node, watchers=0))
-    for family in text_string_to_metric_families(metrics.exposition().decode()):
+    metrics.set_gauge_source(lambda: collect_node_gauges(host.node, watchers=0))
+    for family in text_string_to_metric_families(metrics.render_prometheus_text().decode()):
         for name, labels, value, *_ in family.samples:
             if name in ALERTS.read_text() and math.isfinite(value):
                 at = ", ".join(
@@ -67,8 +67,8 @@ def assert_alerts(hosts: Iterable[NodeHost], folder: Path, *wanted: str) -> None
 class DeadSink:
     """An outside system that nobody reaches."""
 
-    async def request(self, call: Call) -> Reply:
-        raise Unreachable("connection refused")
+    async def request(self, call: OutboundCall) -> Reply:
+        raise UnreachableError("connection refused")
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("an outbox asks by sending")
@@ -96,7 +96,7 @@ def test_neglect_alarms(tmp_path: Path) -> None:
             host.latest.thaw()
         leader = group.leading()
         odd = next(host for host in group.live() if host is not leader)
-        odd.node.secret_check.scanner.policy = decode({"version": "other"})
+        odd.node.secret_check.scanner.policy = decode_policy({"version": "other"})
         odd.free_bytes = 500 << 20
         group.run_until(lambda: odd.node.disk.free_bytes == odd.free_bytes)
         group.run_until(lambda: any(each.problem for each in leader.node.providers))
@@ -120,7 +120,7 @@ def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) ->
         slow = next(host for host in group.live() if host is not leader)
         for host in group.live():  # as a memory fault would
             machine = host.node.machine
-            machine._heads = machine._heads.set("ghost", HeadSummary(digest("solo", host.name), "", ""))
+            machine._heads = machine._heads.set("ghost", ProjectHeadHashes(digest("solo", host.name), "", ""))
         for number in range(5):
             group.propose(leader.name, group.create(f"p{number}"))
         group.run_until(lambda: all(host.node.store.halt is not None for host in group.live()))

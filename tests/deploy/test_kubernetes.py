@@ -125,8 +125,8 @@ def test_only_the_lost_node_gets_a_new_store_and_only_once(folder: Path, objects
         said = subprocess.run(command, env=told, capture_output=True, text=True, timeout=60, check=True).stdout.split()
         assert said[:3] == ["serve", "--config", str(home / "swoosh.toml")] and said[3:] in ([], ["--rejoin"])
         if said[3:]:
-            found = config.load(home / "swoosh.toml", {})
-            serve.replace_store(found, found.genesis(), config.packaged_chart(), confirmed=False)
+            found = config.load_config(home / "swoosh.toml", {})
+            serve.replace_store(found, found.load_genesis(), config.packaged_chart(), confirmed=False)
             assert store_files.diagnose_store(found).rejoining
         return bool(said[3:])
 
@@ -194,8 +194,10 @@ def test_each_pod_becomes_its_node_and_keeps_its_disk(objects: Objects, tmp_path
         identity.chmod(0o600)
         told = {each["name"]: each["value"] for each in container["env"] if "value" in each}
         told = {name: value.replace("/cluster/", f"{tmp_path}/") for name, value in told.items()}
-        found = config.load(home / "swoosh.toml", told | {"SWOOSH_IDENTITY": str(identity)})
-        assert found.node_id == f"node-{number}" and found.notices == () and found.genesis() and found.node_key()
+        found = config.load_config(home / "swoosh.toml", told | {"SWOOSH_IDENTITY": str(identity)})
+        assert (
+            found.node_id == f"node-{number}" and found.notices == () and found.load_genesis() and found.load_node_key()
+        )
         assert found.store_path.exists() and found.license_path.exists() and found.http == ("", 8080)
         assert found.members[found.node_id] == (f"{pod.name}.{spec['serviceName']}", 8180) and found.peer == ("", 8180)
         assert not (home / "age.key").exists(), "a stolen disk opens nothing"

@@ -61,9 +61,12 @@ def test_names_and_types_of_metrics_are_as_prometheus_expects() -> None:
     values: dict[str, Any] = {
         name: {} if "Mapping" in str(kind) else 1 for name, kind in Gauges.__annotations__.items()
     }
-    exposed.observe(lambda: Gauges(**values))
+    exposed.set_gauge_source(lambda: Gauges(**values))
     done = subprocess.run(
-        ["promtool", "check", "metrics"], input=exposed.exposition(EXAMPLE_BOARDS), capture_output=True, check=False
+        ["promtool", "check", "metrics"],
+        input=exposed.render_prometheus_text(EXAMPLE_BOARDS),
+        capture_output=True,
+        check=False,
     )
     assert (done.returncode, done.stdout + done.stderr) == (0, b"")
 

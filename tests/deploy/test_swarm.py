@@ -72,9 +72,11 @@ def test_the_guide_makes_the_files_that_the_containers_need(stack, tmp_path):
             (shutil.copytree if source.is_dir() else shutil.copy)(source, f"{root}{volume['target']}")
         variables = {name: f"{root}{value}" for name, value in service["environment"].items()}
 
-        found = config.load(Path(f"{root}{service['command'][-1]}"), variables)
-        assert found.notices == () and found.genesis() and found.license_path.exists() and found.store_path.exists()
-        assert found.node_key() and found.credentials()
+        found = config.load_config(Path(f"{root}{service['command'][-1]}"), variables)
+        assert (
+            found.notices == () and found.load_genesis() and found.license_path.exists() and found.store_path.exists()
+        )
+        assert found.load_node_key() and found.load_peer_credentials()
         [name] = service["networks"]["nodes"]["aliases"]
         assert found.members[node] == (name, 8180) and found.peer == ("", 8180)
         assert found.http == ("", service["ports"][0]["target"])

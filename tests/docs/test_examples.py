@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.config import tables
+from cluster.config import list_config_tables
 from cluster.providers.whoosh_settings import WhooshTable
 from cluster.security import bearer_tokens
 from cluster.shhh import policy
@@ -18,7 +18,7 @@ from tests.docs.pages import DOCS, blocks
 
 def test_the_example_of_a_policy_is_one() -> None:
     (text,) = [each for each in blocks("reference/policy.md", "toml") if "[[rules]]" in each]
-    found = policy.decode(tomllib.loads(text))
+    found = policy.decode_policy(tomllib.loads(text))
     assert (found.verdicts["acme-key"], found.verdicts["bearer-token"]) == ("quarantine", "redact")
 
 
@@ -29,7 +29,7 @@ def test_the_middleware_for_old_producers_can_be_imported() -> None:
     assert callable(names["shim"].middleware)
 
 
-SECTIONS = {table.name: table.section for table in tables() if all(key.default for key in table.keys)}
+SECTIONS = {table.name: table.section for table in list_config_tables() if all(key.default for key in table.keys)}
 """Those that may stand alone: no key of theirs is required."""
 
 
@@ -50,7 +50,7 @@ def test_the_service_tokens_are_tokens() -> None:
     text = (DOCS / "whoosh.md").read_text(encoding="utf-8")
     lines = re.findall(r'^echo "(.*)" >> whoosh-tokens$', text, re.MULTILINE)
     random = iter("abcd")
-    found = bearer_tokens.service_tokens(
+    found = bearer_tokens.parse_service_tokens(
         "\n".join(re.sub(r"\$\(.*?\)", lambda _: next(random) * 32, line) for line in lines)
     )
     assert [(each.name, each.agent) for each in found.values()][2:] == [("swarm", ""), ("chorus-7", "chorus-7")]

@@ -16,4 +16,4 @@ def test_every_page_is_listed_once() -> None:
 
 
 def test_a_node_serves_what_is_listed() -> None:
-    assert {"/llms.txt", *(f"/{path}" for path in LISTED)} <= set(page.DOCS)
+    assert {"/llms.txt", *(f"/{path}" for path in LISTED)} <= set(page.MANUAL_FILES)

@@ -24,7 +24,7 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     (home / "statechart.yaml").symlink_to(ROOT / "statechart.yaml")
     try:
         cluster.start()
-        asyncio.run(cluster.ready())
+        asyncio.run(cluster.wait_until_ready())
         yield home
     finally:
         cluster.close()

@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from chaos.live import free_port
-from cluster.agents.workspace.setup import COPIED
+from chaos.live import find_free_port
+from cluster.agents.workspace.setup import SETUP_COPIED_NOTE
 from tests.ecosystems.projects import PROJECTS
 from tests.helpers import scripted_claude
 from tests.helpers.web import served
@@ -58,7 +58,7 @@ async def begun(user, project, tmp_path, tasks):
 async def up(user, options):
     """The tasks that are merged after the README's command, and what that has said."""
     said = await user.sh(
-        f"swoosh up --tasks PLAN.md --agent claude --until-done --port {free_port()} {options} || true"
+        f"swoosh up --tasks PLAN.md --agent claude --until-done --port {find_free_port()} {options} || true"
     )
     print(said)
     merged = await user.sh("git log --first-parent --format='%(trailers:key=Task,valueonly)' swoosh/merged")
@@ -82,7 +82,7 @@ async def test_good_work_is_merged_and_broken_work_is_not(user, tmp_path, name, 
         assert merged == {"good"}
         assert "Warning" not in said and "gives broken back" in said
         logs = user.top / ".git" / "swoosh" / "logs"
-        assert (COPIED in (logs / "good.1.setup.log").read_text()) == project.is_kept
+        assert (SETUP_COPIED_NOTE in (logs / "good.1.setup.log").read_text()) == project.is_kept
 
         await user.sh("swoosh clean --yes")
         assert {each.name for each in user.home.iterdir()} <= NOT_BY_TOOLS
@@ -104,5 +104,7 @@ async def test_packages_are_downloaded_once_for_twelve_tasks(user, tmp_path, nam
         merged, _ = await up(user, "--count 3")
     assert merged == tasks.keys()
     assert set(downloads.values()) == {1}, downloads
-    runs = [log.name for log in user.top.glob(".git/swoosh/logs/*.setup.log") if COPIED not in log.read_text()]
+    runs = [
+        log.name for log in user.top.glob(".git/swoosh/logs/*.setup.log") if SETUP_COPIED_NOTE not in log.read_text()
+    ]
     assert runs == ["trial.1.setup.log"]

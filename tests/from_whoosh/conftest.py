@@ -9,16 +9,16 @@ from urllib.parse import unquote
 import msgspec
 import pytest
 
-from cluster.from_whoosh.comparison import Comparison
-from cluster.from_whoosh.copies import Mirrored, event_of
-from cluster.from_whoosh.fields import Difference
-from cluster.from_whoosh.legacy import document
+from cluster.from_whoosh.comparison import ShadowComparison
+from cluster.from_whoosh.copies import MirroredRequest, translate_request
+from cluster.from_whoosh.fields import FieldDifference
+from cluster.from_whoosh.legacy import parse_whoosh_response
 from cluster.from_whoosh.plugin import Plugin
-from cluster.from_whoosh.record import Record
-from cluster.from_whoosh.simulated import CHANGES, Behaviour, Whoosh
-from cluster.from_whoosh.simulated_records import Event, Records
+from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.simulated import EVENT_KIND_BY_PATH, SimulatedWhoosh, WhooshFaultSettings
+from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
 from cluster.http.members import MemberReports
-from cluster.network.outbound import Http
+from cluster.network.outbound import OutboundHttpTransport
 from cluster.providers.whoosh_settings import CLOSED
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import CHART
@@ -49,15 +49,17 @@ class Pair:
 
     def __init__(self, clock: ManualClock | None = None) -> None:
         self.clock = clock or ManualClock()
-        self.whoosh = Whoosh(Records(":memory:", ("lead",)), Behaviour(late_seconds=60.0), self.clock)
-        self.comparison = Comparison(CHART, Record(), self.clock)
+        self.whoosh = SimulatedWhoosh(
+            WhooshDatabase(":memory:", ("lead",)), WhooshFaultSettings(late_seconds=60.0), self.clock
+        )
+        self.comparison = ShadowComparison(CHART, ComparisonRecord(), self.clock)
 
     def begin_anew(self) -> None:
         """As a new leader does."""
-        self.comparison = Comparison(CHART, self.record, self.clock)
+        self.comparison = ShadowComparison(CHART, self.record, self.clock)
 
     @property
-    def record(self) -> Record:
+    def record(self) -> ComparisonRecord:
         return self.comparison.record
 
     @property
@@ -66,7 +68,7 @@ class Pair:
 
     def post(self, path: str, said: Mapping[str, Any], *, copied: bool = True, seconds: float = 1.0) -> int:
         """Post a body. The next request comes `seconds` later: after one second their order is clear."""
-        status = self.whoosh.change(self._event(path, said)).status
+        status = self.whoosh.apply_with_next_fault(self._event(path, said)).status
         if copied:
             self.copy(path, said)
         self.clock.advance(seconds)
@@ -74,15 +76,17 @@ class Pair:
 
     def copy(self, path: str, said: Mapping[str, Any], *, late_ms: int = 0) -> None:
         """Send only the copy of a request, which was made ``late_ms`` ago."""
-        event = event_of(Mirrored(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), CLOSED)
-        self.comparison.take([event] if event else [])
+        event = translate_request(
+            MirroredRequest(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), CLOSED
+        )
+        self.comparison.add_events([event] if event else [])
 
-    def _event(self, path: str, said: Mapping[str, Any]) -> Event:
+    def _event(self, path: str, said: Mapping[str, Any]) -> WhooshWriteRequest:
         parts = path.split("/")
-        for pattern, kind in CHANGES.items():
+        for pattern, kind in EVENT_KIND_BY_PATH.items():
             wanted = pattern.split("/")
             if len(wanted) == len(parts) and all(a in (b, "{id}") for a, b in zip(wanted, parts, strict=True)):
-                return Event(kind, parts[wanted.index("{id}")] if "{id}" in wanted else "", said)
+                return WhooshWriteRequest(kind, parts[wanted.index("{id}")] if "{id}" in wanted else "", said)
         raise AssertionError(path)
 
     async def read(self, path: str) -> Any:
@@ -90,7 +94,7 @@ class Pair:
         records, (_, _, _, kind, *rest) = self.whoosh.records, unquote(path.partition("?")[0]).split("/")
         match kind, rest:
             case "projects", []:
-                names = [row["id"] for row in records.rows("SELECT id FROM projects")]
+                names = [row["id"] for row in records.query_rows("SELECT id FROM projects")]
                 rows = [records.read_project(name).document for name in names]
                 return {"projects": rows, "total": len(rows)}
             case "tasks", []:
@@ -101,20 +105,20 @@ class Pair:
                 answer = records.read_artifacts(name)
             case _:
                 raise AssertionError(path)
-        return document(path, answer.status, msgspec.json.encode(answer.document))
+        return parse_whoosh_response(path, answer.status, msgspec.json.encode(answer.document))
 
-    async def rounds(self, count: int = 6) -> list[Difference]:
+    async def rounds(self, count: int = 6) -> list[FieldDifference]:
         """Compare once a second, and return all differences found so far."""
         for _ in range(count):
             self.clock.advance(1)
-            await self.comparison.round(self.read, self.now_ms)
+            await self.comparison.run_round(self.read, self.now_ms)
         return list(self.record.examples)
 
 
 @pytest.fixture
 async def serve() -> AsyncIterator[Serve]:
     """Serve a desk with the plugin on it. ``peers`` answer for the other members."""
-    sockets = Http()
+    sockets = OutboundHttpTransport()
     async with serving() as start:
 
         async def settled(desk: Any, peers: Any = None) -> Caller:

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from cluster.from_whoosh.comparison import Listed
-from cluster.from_whoosh.event import Event
-from cluster.from_whoosh.fields import Difference
-from cluster.from_whoosh.legacy import Unread
-from cluster.from_whoosh.simulated import Behaviour, Fault
+from cluster.from_whoosh.comparison import WhooshListing
+from cluster.from_whoosh.event import MirroredEvent
+from cluster.from_whoosh.fields import FieldDifference
+from cluster.from_whoosh.legacy import WhooshReadError
+from cluster.from_whoosh.simulated import InjectedFault, WhooshFaultSettings
 from tests.from_whoosh.conftest import ATLAS, Pair, issue
 
 PROJECTS, CLAIMS, INGEST = "/api/v1/projects", "/api/v1/councils/atlas/claims", "/api/v1/tasks/ingest"
@@ -21,7 +21,7 @@ def claim(agent: str, role: str) -> dict[str, Any]:
     return {"agent_id": agent, "role_name": role}
 
 
-def seen(found: list[Difference]) -> list[tuple[str, str, str]]:
+def seen(found: list[FieldDifference]) -> list[tuple[str, str, str]]:
     return [(each.field, each.item, each.kind) for each in found]
 
 
@@ -49,8 +49,8 @@ async def test_a_project_from_its_council_to_its_submission_has_no_difference(pa
 
 
 def test_a_task_may_be_of_a_project_without_a_repository() -> None:
-    listed = Listed([{"id": "borea"}, {"id": "atlas", "repository": "r"}], [{"id": "7", "repository": "r"}])
-    assert listed.tasks_of("atlas") == [{"id": "7", "repository": "r"}]
+    listed = WhooshListing([{"id": "borea"}, {"id": "atlas", "repository": "r"}], [{"id": "7", "repository": "r"}])
+    assert listed.list_project_tasks("atlas") == [{"id": "7", "repository": "r"}]
 
 
 async def test_tasks_of_a_project_with_spaces_in_its_name_are_compared(pair: Pair) -> None:
@@ -93,10 +93,10 @@ HOLDER, OWNER, SOURCES = "Council.Claims.Agent", "Execution.Tasks.Owner", "Tasks
     ],
 )
 async def test_a_planted_difference_is_found_once_and_in_its_class(
-    pair: Pair, fault: Fault, sent: tuple[str, dict[str, Any]], differences: list[tuple[str, str, str]]
+    pair: Pair, fault: InjectedFault, sent: tuple[str, dict[str, Any]], differences: list[tuple[str, str, str]]
 ) -> None:
     await begin(pair)
-    pair.whoosh.behaviour = Behaviour((fault,), late_seconds=60.0)
+    pair.whoosh.behaviour = WhooshFaultSettings((fault,), late_seconds=60.0)
     pair.post(*sent)
     assert seen(await pair.rounds()) == differences
     assert seen(await pair.rounds()) == differences, "it counts once"
@@ -109,20 +109,20 @@ async def test_a_planted_difference_is_found_once_and_in_its_class(
 
 async def test_a_late_event_is_missing_there_and_then_here(pair: Pair) -> None:
     await begin(pair)
-    pair.whoosh.behaviour = Behaviour(("late",), late_seconds=10.0)
+    pair.whoosh.behaviour = WhooshFaultSettings(("late",), late_seconds=10.0)
     pair.post(*CLAIM)
     assert seen(await pair.rounds(15)) == [(HOLDER, "builder", kind) for kind in ("missing_there", "missing_here")]
 
 
 async def test_a_claim_that_nobody_mirrored_is_missing_here(pair: Pair) -> None:
     await begin(pair)
-    pair.whoosh.behaviour = Behaviour(("extra",))
+    pair.whoosh.behaviour = WhooshFaultSettings(("extra",))
     pair.post(CLAIMS, claim("ada", "lead"))
     assert seen(await pair.rounds()) == [(HOLDER, "builder", "missing_here")]
 
 
 async def test_a_project_that_only_one_side_has_is_one_difference(pair: Pair) -> None:
-    pair.whoosh.behaviour = Behaviour(("lost",))
+    pair.whoosh.behaviour = WhooshFaultSettings(("lost",))
     pair.post(PROJECTS, ATLAS)
     pair.post(PROJECTS, {**ATLAS, "project_id": "borea"}, copied=False)
     found = await pair.rounds()
@@ -135,7 +135,7 @@ async def test_a_project_that_only_one_side_has_is_one_difference(pair: Pair) ->
 async def test_the_order_matters_only_for_requests_that_did_not_overlap(pair: Pair) -> None:
     for name, seconds in (("atlas", 0.1), ("borea", 1.0)):
         pair.post(PROJECTS, {**ATLAS, "project_id": name})
-        pair.whoosh.behaviour = Behaviour(("reordered",))
+        pair.whoosh.behaviour = WhooshFaultSettings(("reordered",))
         for agent in ("ada", "bob"):
             pair.post(f"/api/v1/councils/{name}/claims", claim(agent, "lead"), seconds=seconds)
     [found] = await pair.rounds()
@@ -175,7 +175,7 @@ async def test_300_issues_are_compared_with_their_labels_priorities_and_results(
 async def test_one_issue_that_whoosh_loses_in_a_burst_is_the_only_difference(pair: Pair) -> None:
     pair.post(PROJECTS, ATLAS)
     for number in range(100):
-        pair.whoosh.behaviour = Behaviour(("lost",) if number == 70 else ())
+        pair.whoosh.behaviour = WhooshFaultSettings(("lost",) if number == 70 else ())
         pair.post(INGEST, {"project_id": "atlas", "issue": issue(number)}, seconds=0)
     assert seen(await pair.rounds()) == [(SOURCES, issue(70)["html_url"], "missing_there")]
 
@@ -212,7 +212,9 @@ async def test_an_issue_that_a_node_of_an_earlier_release_reports_is_no_differen
     pair.post(PROJECTS, ATLAS)
     pair.post(INGEST, {"project_id": "atlas", "issue": issue(1)}, copied=False)
     inputs = {"sources": [issue(1)["html_url"]]}
-    pair.comparison.take([Event("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", at_ms=pair.now_ms)])
+    pair.comparison.add_events(
+        [MirroredEvent("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", at_ms=pair.now_ms)]
+    )
     assert await pair.rounds() == []
 
 
@@ -233,7 +235,7 @@ async def test_a_request_for_an_unknown_task_is_counted_with_its_cause(pair: Pai
 
 async def test_a_whoosh_that_cannot_be_read_leaves_a_gap_after_a_while(pair: Pair) -> None:
     async def silent(_: str) -> Any:
-        raise Unread("no answer")
+        raise WhooshReadError("no answer")
 
     before = pair.record.summary["council"]
     assert before.clean_since_ms and not before.incomplete
@@ -241,7 +243,7 @@ async def test_a_whoosh_that_cannot_be_read_leaves_a_gap_after_a_while(pair: Pai
     for seconds in (10, 10):
         assert not pair.record.summary["council"].incomplete, "a moment is no gap"
         pair.clock.advance(seconds)
-        await pair.comparison.round(silent, pair.now_ms)
+        await pair.comparison.run_round(silent, pair.now_ms)
     council = pair.record.summary["council"]
     assert council.incomplete and council.clean_since_ms == 0 and pair.record.gap == "no answer"
     await pair.rounds(1)
@@ -255,12 +257,12 @@ async def test_a_whoosh_that_cannot_be_read_leaves_a_gap_after_a_while(pair: Pai
 
 async def test_events_are_not_kept_while_whoosh_cannot_be_read(pair: Pair) -> None:
     async def refused(_: str) -> Any:
-        raise Unread("401")
+        raise WhooshReadError("401")
 
     for _ in range(10):
         pair.post(PROJECTS, ATLAS)
         pair.clock.advance(10)
-        await pair.comparison.round(refused, pair.now_ms)
+        await pair.comparison.run_round(refused, pair.now_ms)
     assert pair.comparison.is_settled
 
 

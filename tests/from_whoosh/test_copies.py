@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cluster.from_whoosh.copies import Mirrored, event_of
+from cluster.from_whoosh.copies import MirroredRequest, translate_request
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh.errors import Malformed
@@ -20,8 +20,8 @@ def issue(label: str, title: str, **more: Any) -> dict[str, Any]:
     return {"issue": {"number": 3, "title": title, "labels": [{"name": label}], **more}, "repository": WHERE}
 
 
-def copy(path: str, said: Any, method: str = "POST") -> Mirrored:
-    return Mirrored(1, method, path, json.dumps(said).encode())
+def copy(path: str, said: Any, method: str = "POST") -> MirroredRequest:
+    return MirroredRequest(1, method, path, json.dumps(said).encode())
 
 
 @pytest.mark.parametrize(
@@ -37,13 +37,13 @@ def copy(path: str, said: Any, method: str = "POST") -> Mirrored:
 def test_a_copy_becomes_the_transition_of_its_route(
     path: str, said: dict[str, Any], part: str, transition: str, project: str
 ) -> None:
-    event = event_of(copy(path, said), WHOOSH)
+    event = translate_request(copy(path, said), WHOOSH)
     assert event is not None
     assert (event.part, event.transition, event.project) == (part, transition, project)
 
 
 def test_an_issue_that_changes_nothing_here_is_no_event() -> None:
-    assert event_of(copy("/webhooks/gitea", issue("question", "Why?")), WHOOSH) is None
+    assert translate_request(copy("/webhooks/gitea", issue("question", "Why?")), WHOOSH) is None
 
 
 @pytest.mark.parametrize(
@@ -55,6 +55,6 @@ def test_an_issue_that_changes_nothing_here_is_no_event() -> None:
         (copy("/api/v1/tasks/t", {}, "DELETE"), "no route DELETE"),
     ],
 )
-def test_a_copy_without_a_transition_says_why(sent: Mirrored, reason: str) -> None:
+def test_a_copy_without_a_transition_says_why(sent: MirroredRequest, reason: str) -> None:
     with pytest.raises(Malformed, match=reason):
-        event_of(sent, WHOOSH)
+        translate_request(sent, WHOOSH)

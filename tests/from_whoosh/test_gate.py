@@ -9,12 +9,12 @@ import pytest
 
 from chaos.workload.solo import START_MS, Solo, the_chart
 from cluster.from_whoosh import gate
-from cluster.from_whoosh.record import Part, nothing_compared
+from cluster.from_whoosh.record import PartComparison, build_empty_summary
 
 DAY_MS = 24 * 3600 * 1000
 PLAN = {"number": 1, "clean_seconds": 7 * 24 * 3600, "events": 100, "period_seconds": 300, "stop": {}}
 NOW_MS = START_MS + 8 * DAY_MS
-GOOD = Part(compared=100, clean_since_ms=START_MS, last_event_ms=NOW_MS)
+GOOD = PartComparison(compared=100, clean_since_ms=START_MS, last_event_ms=NOW_MS)
 
 
 def planned(**changes: Any) -> Solo:
@@ -23,9 +23,9 @@ def planned(**changes: Any) -> Solo:
     return solo
 
 
-def lacks(part: Part, solo: Solo | None = None, now_ms: int = NOW_MS) -> str:
+def lacks(part: PartComparison, solo: Solo | None = None, now_ms: int = NOW_MS) -> str:
     held = (solo or planned()).machine.registry.cluster.rollout
-    return "; ".join(gate.obstacles(held, part, now_ms))
+    return "; ".join(gate.list_switch_obstacles(held, part, now_ms))
 
 
 def test_it_opens_after_seven_days_without_a_difference() -> None:
@@ -65,8 +65,12 @@ def test_only_a_switch_to_swoosh_meets_the_gate() -> None:
     def objected(inputs: dict[str, Any], *, batch: bool = False) -> bool:
         sent = solo.document("FLAG_SET", inputs)
         item = solo.batch([sent], "root") if batch else solo.item(sent)
-        found = gate.objection(item, solo.machine, nothing_compared(), NOW_MS)
-        return found is not None and found.guard == gate.GUARD and "council cannot be switched yet" in found.reason
+        found = gate.find_switch_objection(item, solo.machine, build_empty_summary(), NOW_MS)
+        return (
+            found is not None
+            and found.guard == gate.SWITCH_GUARD_NAME
+            and "council cannot be switched yet" in found.reason
+        )
 
     assert objected({"name": "route.council", "value": "swoosh"})
     assert objected({"name": "route.council", "value": "swoosh", "expires_ms": 0})

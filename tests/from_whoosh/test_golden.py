@@ -9,22 +9,25 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.from_whoosh import golden
-from cluster.from_whoosh.golden import Exchange
+from cluster.from_whoosh.golden import HttpExchange
 from swoosh.errors import Malformed
 
 TASKS = '{"tasks": [ {"id":"a","at":1, "made_at" : "x\\"y"}, {"id":"b","at":2,"made_at":""} ],"total":2,"none":[]}'
 
 
 def test_only_the_masked_fields_disappear() -> None:
-    hidden = golden.masked(TASKS, {"*.made_at": ["tasks.made_at"], "total": ["total"]})
+    hidden = golden.remove_masked_fields(TASKS, {"*.made_at": ["tasks.made_at"], "total": ["total"]})
     assert hidden == '{"tasks": [ {"id":"a","at":1}, {"id":"b","at":2} ],"none":[]}'
-    assert golden.masked(TASKS, {"tasks.*": ["tasks.id", "tasks.at", "tasks.made_at"]}) == '{"total":2,"none":[]}'
-    assert golden.masked("plain text", {"*": []}) == "plain text"
+    assert (
+        golden.remove_masked_fields(TASKS, {"tasks.*": ["tasks.id", "tasks.at", "tasks.made_at"]})
+        == '{"total":2,"none":[]}'
+    )
+    assert golden.remove_masked_fields("plain text", {"*": []}) == "plain text"
 
 
 def test_a_mask_that_hides_more_than_it_lists_is_an_error() -> None:
     with pytest.raises(Malformed, match=r"\*at also hides tasks\.at"):
-        golden.masked(TASKS, {"*at": ["tasks.made_at"]})
+        golden.remove_masked_fields(TASKS, {"*at": ["tasks.made_at"]})
 
 
 JSON = st.recursive(
@@ -38,31 +41,33 @@ JSON = st.recursive(
 @given(JSON, st.sampled_from([None, 1]))
 def test_nothing_else_is_touched(document: object, indent: int | None) -> None:
     text = json.dumps(document, indent=indent)
-    assert golden.masked(text, {}) == text
+    assert golden.remove_masked_fields(text, {}) == text
     both = json.dumps({"volatile": 1, "lasting": document}, indent=indent)
-    assert json.loads(golden.masked(both, {"volatile": ["volatile"]})) == {"lasting": document}
+    assert json.loads(golden.remove_masked_fields(both, {"volatile": ["volatile"]})) == {"lasting": document}
 
 
 async def test_a_changed_byte_is_found_and_a_masked_one_is_not() -> None:
     answers = {"/a": '{"id":"a","at":1,"is":"\u2028\x85"}', "/b": '{"id":"b","at":1}'}
 
-    async def ask(request: Exchange) -> Exchange:
-        return Exchange(request.path, status=200, media="application/json", answer=answers[request.path])
+    async def ask(request: HttpExchange) -> HttpExchange:
+        return HttpExchange(request.path, status=200, media="application/json", answer=answers[request.path])
 
-    captured = golden.read(golden.write(await golden.capture(ask, [Exchange("/a"), Exchange("/b")])))
+    captured = golden.parse_exchanges(
+        golden.format_exchanges(await golden.capture_responses(ask, [HttpExchange("/a"), HttpExchange("/b")]))
+    )
     answers |= {"/a": '{"id":"a","at":2,"is":"\u2028\x85"}', "/b": '{"id": "b","at":2}'}
-    [change] = await golden.compare(captured, ask, {"at": ["at"]})
+    [change] = await golden.compare_responses(captured, ask, {"at": ["at"]})
     assert change.request == "GET /b" and change.captured != change.now
-    assert len(await golden.compare(captured, ask, {})) == 2
+    assert len(await golden.compare_responses(captured, ask, {})) == 2
 
 
 async def test_each_entry_of_a_list_is_captured() -> None:
-    async def ask(request: Exchange) -> Exchange:
-        return Exchange(request.path, answer='{"projects": [{"id": "a b"}]}')
+    async def ask(request: HttpExchange) -> HttpExchange:
+        return HttpExchange(request.path, answer='{"projects": [{"id": "a b"}]}')
 
-    assert "/api/v1/councils/a%20b/artifacts" in [each.path for each in await golden.capture(ask)]
+    assert "/api/v1/councils/a%20b/artifacts" in [each.path for each in await golden.capture_responses(ask)]
 
 
 def test_a_broken_line_is_named() -> None:
     with pytest.raises(Malformed, match="line 2"):
-        golden.read('{"path": "/a"}\n{"path": 1}\n')
+        golden.parse_exchanges('{"path": "/a"}\n{"path": 1}\n')

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from cluster.from_whoosh import legacy, mirror
-from cluster.from_whoosh.legacy import Unread
-from cluster.from_whoosh.mirror import Mirror, Received
-from cluster.from_whoosh.record import Part, Record, nothing_compared
+from cluster.from_whoosh.legacy import WhooshReadError
+from cluster.from_whoosh.mirror import MirroredBatch, RequestMirror
+from cluster.from_whoosh.record import ComparisonRecord, PartComparison, build_empty_summary
 from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.conftest import Serve
@@ -21,7 +21,7 @@ CLAIM = {"agent_id": "ada", "role_name": "lead"}
 
 
 async def silent(_: str) -> Any:
-    raise Unread("WHOOSH does not answer")
+    raise WhooshReadError("WHOOSH does not answer")
 
 
 @pytest.fixture
@@ -30,9 +30,9 @@ def desk() -> Desk:
 
 
 async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
-    part = Part(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
+    part = PartComparison(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
     ask = await serve(desk)
-    desk.plugins[0].mirror.record = Record(nothing_compared() | {"council": part})
+    desk.plugins[0].mirror.record = ComparisonRecord(build_empty_summary() | {"council": part})
     body = (await ask.get("/shadow")).body
     assert body["council"] == {
         "compared": 3,
@@ -52,13 +52,13 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
     async def read(path: str) -> Any:
         return documents.get(path.partition("?")[0].rpartition("/")[2])
 
-    monkeypatch.setattr(legacy, "reads_of", lambda node, sockets: read)
+    monkeypatch.setattr(legacy, "build_whoosh_reader", lambda node, sockets: read)
     ask = await serve(desk)
     made = desk.plugins[0].mirror
     assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     assert (await ask.post("/shadow/mirror/api/v1/agents/register", CLAIM)).status == 204, "it changes no project"
     assert (await ask.post("/shadow/mirror/api/v1/scaling", {})).status == 204
-    await made.round()
+    await made.run_round()
     report = (await ask.get("/shadow/report")).body
     assert (await ask.get("/shadow")).body == report["summary"]
     assert report["summary"]["council"]["compared"] == 1 and report["examples"] == []
@@ -72,7 +72,7 @@ async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, m
     made = desk.plugins[0].mirror
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
-    made.take(await made.translated())
+    made.add_batch(await made.drain_queue())
     assert made.record.gap == "3 requests came faster than they could be taken"
     assert made.summary["council"].incomplete
 
@@ -88,26 +88,28 @@ async def test_copies_come_from_trusted_proxies_and_only_if_there_is_a_whoosh(se
 class Leader:
     """The connection of a follower to the mirror of the leader."""
 
-    def __init__(self, mirror: Mirror) -> None:
+    def __init__(self, mirror: RequestMirror) -> None:
         self.mirror = mirror
 
     async def send(self, peer: str, path: str, body: AsyncIterator[bytes]) -> tuple[int, bytes]:
         assert (peer, path) == ("n2", "/peer/shadow")
-        self.mirror.take(msgspec.msgpack.decode(b"".join([part async for part in body]), type=Received))
+        self.mirror.add_batch(msgspec.msgpack.decode(b"".join([part async for part in body]), type=MirroredBatch))
         return 200, msgspec.msgpack.encode(self.mirror.record)
 
 
 async def test_a_follower_passes_copies_on_and_keeps_the_record_for_the_next_leader(desk: Desk) -> None:
     leading = Desk(whoosh=desk.whoosh)
-    first, restarted = (Mirror(leading, silent) for _ in "ab")  # type: ignore[arg-type]
+    first, restarted = (RequestMirror(leading, silent) for _ in "ab")  # type: ignore[arg-type]
     way = Leader(first)
-    follower = Mirror(desk, silent, way)  # type: ignore[arg-type]
-    follower.offer("POST", "/api/v1/councils/atlas/claims", msgspec.json.encode(CLAIM))
-    first.record = first.record.compared(["council"] * 5)
+    follower = RequestMirror(desk, silent, way)  # type: ignore[arg-type]
+    follower.enqueue_copy("POST", "/api/v1/councils/atlas/claims", msgspec.json.encode(CLAIM))
+    first.record = first.record.with_compared_events(["council"] * 5)
     for desk.raft.leader in ("", "n2"):  # copies wait until there is a leader
-        await follower.round()
+        await follower.run_round()
     assert follower.record == first.record and follower.summary["council"].last_event_ms > 0
     way.mirror = restarted
     for _ in range(2):
-        await follower.round()
-    assert restarted.record.total == follower.record.total == 5, "a leader without a record gets it back"
+        await follower.run_round()
+    assert restarted.record.compared_count == follower.record.compared_count == 5, (
+        "a leader without a record gets it back"
+    )

@@ -14,15 +14,15 @@ import pytest
 from aiohttp import web
 from click.testing import CliRunner, Result
 
-from cluster.agents.plans.brief import plan_of
+from cluster.agents.plans.brief import parse_brief_plan
 from cluster.cli import main
 from cluster.from_whoosh import golden
-from cluster.from_whoosh.simulated import Behaviour, Whoosh, application
-from cluster.from_whoosh.simulated_records import Event, Records
+from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, build_whoosh_app
+from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings as Settings
 from cluster.runtime.clock import SystemClock
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh import limits
 from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers import web as helper
@@ -30,13 +30,13 @@ from tests.helpers.desk import Desk
 from tests.helpers.removal import remove_at_desk
 from tests.helpers.terminal import listening
 
-CLAIM = Event("role", "atlas", {"agent_id": "ada", "role_name": "lead"})
+CLAIM = WhooshWriteRequest("role", "atlas", {"agent_id": "ada", "role_name": "lead"})
 
 
 class Legacy:
     """A WHOOSH with one project, and a terminal."""
 
-    def __init__(self, url: str, whoosh: Whoosh) -> None:
+    def __init__(self, url: str, whoosh: SimulatedWhoosh) -> None:
         self.url, self.whoosh = url, whoosh
 
     async def run(self, *arguments: str | Path) -> Result:
@@ -44,13 +44,16 @@ class Legacy:
 
     def create(self, name: str, *titles: str, **said: str) -> None:
         """Create a project with open tasks."""
-        issues = [Event("ingest", name, {"issue": {"number": at, "title": each}}) for at, each in enumerate(titles, 1)]
-        for event in (Event("project", name, said), *issues):
-            assert self.whoosh.change(event).status < 300
+        issues = [
+            WhooshWriteRequest("ingest", name, {"issue": {"number": at, "title": each}})
+            for at, each in enumerate(titles, 1)
+        ]
+        for event in (WhooshWriteRequest("project", name, said), *issues):
+            assert self.whoosh.apply_with_next_fault(event).status < 300
 
     @property
     def projects(self) -> list[str]:
-        return [row["id"] for row in self.whoosh.records.rows("SELECT id FROM projects ORDER BY id")]
+        return [row["id"] for row in self.whoosh.records.query_rows("SELECT id FROM projects ORDER BY id")]
 
     @property
     def tasks(self) -> list[str]:
@@ -59,8 +62,8 @@ class Legacy:
 
 @asynccontextmanager
 async def served(*middlewares: Any) -> AsyncIterator[Legacy]:
-    whoosh = Whoosh(Records(":memory:", ("lead",)), Behaviour(), SystemClock())
-    app = application(whoosh, SystemClock())
+    whoosh = SimulatedWhoosh(WhooshDatabase(":memory:", ("lead",)), WhooshFaultSettings(), SystemClock())
+    app = build_whoosh_app(whoosh, SystemClock())
     app.middlewares.extend(middlewares)
     async with helper.served(app) as url:
         yield Legacy(url, whoosh)
@@ -69,7 +72,7 @@ async def served(*middlewares: Any) -> AsyncIterator[Legacy]:
 @pytest.fixture
 async def legacy() -> AsyncIterator[Legacy]:
     async with served() as made:
-        made.whoosh.change(Event("project", "atlas", {}))
+        made.whoosh.apply_with_next_fault(WhooshWriteRequest("project", "atlas", {}))
         yield made
 
 
@@ -79,7 +82,7 @@ async def test_a_capture_shows_what_changed_since(legacy: Legacy, tmp_path: Path
     nowhere = await legacy.run("golden", "capture", legacy.url, tmp_path / "new" / "whoosh.jsonl")
     assert nowhere.exit_code == 2 and "make it first" in nowhere.stderr, "it says so before it asks"
     assert (await legacy.run("golden", "compare", file, legacy.url)).exit_code == 0
-    legacy.whoosh.change(CLAIM)
+    legacy.whoosh.apply_with_next_fault(CLAIM)
     changed = await legacy.run("golden", "compare", file, legacy.url)
     assert changed.exit_code == 1 and "/api/v1/councils/atlas" in changed.stdout
     mask.write_text('{"*agent_id": ["core_roles.agent_id"], "status": ["status"]}')
@@ -88,7 +91,7 @@ async def test_a_capture_shows_what_changed_since(legacy: Legacy, tmp_path: Path
 
 
 async def test_a_file_of_requests_is_compared_without_a_cluster(legacy: Legacy, tmp_path: Path) -> None:
-    legacy.whoosh.change(CLAIM)
+    legacy.whoosh.apply_with_next_fault(CLAIM)
     requests = [
         {"method": "POST", "path": "/api/v1/projects", "body": json.dumps({"id": "atlas", "core_roles": ["lead"]})},
         {"method": "POST", "path": "/api/v1/councils/atlas/claims", "body": json.dumps(CLAIM.said)},
@@ -107,13 +110,15 @@ async def test_what_whoosh_holds_is_imported_once_and_handed_back(legacy: Legacy
     """Both sides speak WHOOSH's protocol, so a second simulated WHOOSH takes the place of the cluster."""
     changes = (
         CLAIM,
-        Event("ingest", "atlas", {"issue": {"number": 1, "title": "Write it"}}),
-        Event("ingest", "atlas", {"issue": {"number": 2, "title": "Read it", "url": "https://git.example/2"}}),
-        Event("claim", "atlas.2", {"agent_id": "ada"}),
-        Event("complete", "atlas.2", {"agent_id": "ada", "artifacts": ["ucxl://a:b@c:d/*^/"]}),
-        Event("register", "", {"agent_id": "bo"}),
+        WhooshWriteRequest("ingest", "atlas", {"issue": {"number": 1, "title": "Write it"}}),
+        WhooshWriteRequest(
+            "ingest", "atlas", {"issue": {"number": 2, "title": "Read it", "url": "https://git.example/2"}}
+        ),
+        WhooshWriteRequest("claim", "atlas.2", {"agent_id": "ada"}),
+        WhooshWriteRequest("complete", "atlas.2", {"agent_id": "ada", "artifacts": ["ucxl://a:b@c:d/*^/"]}),
+        WhooshWriteRequest("register", "", {"agent_id": "bo"}),
     )
-    assert [legacy.whoosh.change(change).status for change in changes] == [201, 200, 200, 200, 200, 201]
+    assert [legacy.whoosh.apply_with_next_fault(change).status for change in changes] == [201, 200, 200, 200, 200, 201]
     async with served() as other:
         command = ("whoosh", "import", legacy.url, "--endpoint", other.url, "--briefs", tmp_path, "-o", "json")
         shown = json.loads((await legacy.run(*command, "--dry-run")).stdout)
@@ -159,7 +164,7 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
     folder = tmp_path / "briefs"
     for name in NAMES:
         legacy.create(name, "Close <!-- the comment", "Read\nit", project_brief="界" * 60_000, repository="https://r")
-        assert legacy.whoosh.change(CLAIM._replace(subject=name)).status == 201
+        assert legacy.whoosh.apply_with_next_fault(CLAIM._replace(subject=name)).status == 201
     async with served(as_small_as_a_node_takes) as cluster:
         command = ("whoosh", "import", legacy.url, "--endpoint", cluster.url, "--briefs", folder, "-o", "json")
         done = await legacy.run(*command)
@@ -172,10 +177,12 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
             council = cluster.whoosh.records.read_council(each).document
             assert (council["project_brief"], council["repository"]) == ("界" * 60_000, "https://r")
             assert council["members"] == [{"role_name": "lead", "agent_id": "ada"}]
-            plan = plan_of((folder / f"{each}.md").read_text()).tasks
+            plan = parse_brief_plan((folder / f"{each}.md").read_text()).tasks
             assert plan == {"1": "Close &lt;!-- the comment", "2": "Read it"}
-            cluster.whoosh.change(Event("ingest", each, {"issue": {"number": 1, "title": "Close"}}))
-            cluster.whoosh.change(Event("claim", f"{each}.1", {"agent_id": "ada"}))
+            cluster.whoosh.apply_with_next_fault(
+                WhooshWriteRequest("ingest", each, {"issue": {"number": 1, "title": "Close"}})
+            )
+            cluster.whoosh.apply_with_next_fault(WhooshWriteRequest("claim", f"{each}.1", {"agent_id": "ada"}))
         again = json.loads((await legacy.run(*command)).stdout)
         assert {row["what"].rpartition(".")[2] for row in again} == {"2"}, "only the task without a plan is left"
 
@@ -188,10 +195,14 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
 
 
 async def test_a_task_is_found_under_the_name_that_the_plan_gave_it(legacy: Legacy) -> None:
-    legacy.whoosh.change(Event("ingest", "atlas", {"issue": {"number": "Draw {a} Map", "title": "Draw"}}))
+    legacy.whoosh.apply_with_next_fault(
+        WhooshWriteRequest("ingest", "atlas", {"issue": {"number": "Draw {a} Map", "title": "Draw"}})
+    )
     async with served() as cluster:
         cluster.create("atlas")
-        cluster.whoosh.change(Event("ingest", "atlas", {"issue": {"number": "draw-a-map", "title": "Draw"}}))
+        cluster.whoosh.apply_with_next_fault(
+            WhooshWriteRequest("ingest", "atlas", {"issue": {"number": "draw-a-map", "title": "Draw"}})
+        )
         for command in ("import", "hand-back"):
             done = await legacy.run("whoosh", command, legacy.url, "--endpoint", cluster.url)
             assert "nothing is missing" in done.stderr, done.output
@@ -217,7 +228,9 @@ def limiting(count: int, *, wait: str) -> Any:
 async def node() -> AsyncIterator[tuple[str, Desk]]:
     """A node that lets everybody use WHOOSH's routes."""
     desk = Desk(
-        whoosh=Settings(rate_per_minute=0, access=Access(anonymous=frozenset({"service", "agent", "developer"})))
+        whoosh=Settings(
+            rate_per_minute=0, access=BearerAccessConfig(anonymous=frozenset({"service", "agent", "developer"}))
+        )
     )
     async with listening(desk) as url:
         yield url, desk
@@ -243,11 +256,13 @@ async def listed(session: aiohttp.ClientSession) -> Any:
 @pytest.mark.system
 async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp_path: Path) -> None:
     for number in range(300):
-        legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(number)}))
+        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(number)}))
     for number in range(0, 300, 30):
-        legacy.whoosh.change(Event("claim", f"atlas.{number}", {"agent_id": "ada"}))
+        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("claim", f"atlas.{number}", {"agent_id": "ada"}))
     for number in range(0, 300, 60):
-        legacy.whoosh.change(Event("complete", f"atlas.{number}", {"agent_id": "ada", "result": f"Did {number}."}))
+        legacy.whoosh.apply_with_next_fault(
+            WhooshWriteRequest("complete", f"atlas.{number}", {"agent_id": "ada", "result": f"Did {number}."})
+        )
     async with node_with_atlas() as (url, _, session), served() as empty:
         await session.post("tasks/ingest", json={"project_id": "atlas", "issue": issue(60)})
         command = ("whoosh", "import", legacy.url, "--endpoint", url)
@@ -273,7 +288,9 @@ async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp
 async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legacy: Legacy) -> None:
     issues = [issue(7), {"url": "https://git.example/other/issues/7"}, {}, {}]
     for number, each in zip("abcd", issues, strict=True):
-        legacy.whoosh.change(Event("ingest", "atlas", {"issue": each | {"number": number, "title": "Update"}}))
+        legacy.whoosh.apply_with_next_fault(
+            WhooshWriteRequest("ingest", "atlas", {"issue": each | {"number": number, "title": "Update"}})
+        )
     legacy.whoosh.records.database.execute("UPDATE tasks SET status = 'completed' WHERE id = 'atlas.d'")
     async with node_with_atlas() as (url, _, session):
         assert (await legacy.run("whoosh", "import", legacy.url, "--endpoint", url)).exit_code == 0
@@ -283,9 +300,9 @@ async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legac
 
 
 async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(legacy: Legacy) -> None:
-    legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(1)}))
+    legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))
     for step in ("claim", "complete"):
-        legacy.whoosh.change(Event(step, "atlas.1", {"agent_id": "ada"}))
+        legacy.whoosh.apply_with_next_fault(WhooshWriteRequest(step, "atlas.1", {"agent_id": "ada"}))
     async with node_with_atlas() as (url, desk, session):
         command = ("whoosh", "import", legacy.url, "--endpoint", url)
         await legacy.run(*command)
@@ -299,7 +316,7 @@ async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_onc
     only_source, with_task, dropped, at_whoosh = (issue(number)["html_url"] for number in (1, 2, 3, 4))
     foreign = "https://git.example/api-2/issues/1"
     no_issues = [ATLAS["repository"], "https://git.example/api-2", "https://docs.example/guide"]
-    legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(4)}))
+    legacy.whoosh.apply_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(4)}))
     async with node_with_atlas() as (url, desk, session):
         sources = [only_source, with_task, dropped, at_whoosh, foreign, *no_issues]
         for said in ({"sources": sources}, {"issue": issue(2)}, {"issue": issue(3)}):
@@ -343,7 +360,7 @@ async def test_a_capture_holds_no_refusal_of_too_many_requests(tmp_path: Path) -
     async with served(limiting(1, wait="0.01")) as whoosh:
         whoosh.create("atlas")
         assert (await whoosh.run("golden", "capture", whoosh.url, tmp_path / "whoosh.jsonl")).exit_code == 0
-        answers = golden.read((tmp_path / "whoosh.jsonl").read_text())
+        answers = golden.parse_exchanges((tmp_path / "whoosh.jsonl").read_text())
         assert {each.status for each in answers} == {200} and len(answers) > 4
 
 

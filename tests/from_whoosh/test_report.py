@@ -2,27 +2,34 @@
 
 from __future__ import annotations
 
-from cluster.from_whoosh.fields import Difference
-from cluster.from_whoosh.record import Record
-from cluster.from_whoosh.report import page, verdict
+from cluster.from_whoosh.fields import FieldDifference
+from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.report import format_verdict, render_html_report
 
 HOUR = 3_600_000
 BAD = "<script>alert(1)</script>"
 
 
 def test_the_verdict_follows_the_record() -> None:
-    record = Record()
-    assert verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
-    assert verdict(record.complete(HOUR), HOUR) == "Nothing can be said yet: no request was compared."
-    record = record.compared(["council", "execution"]).complete(HOUR)
-    assert verdict(record, 3 * HOUR) == "SWOOSH and WHOOSH have agreed for 2 h. 2 events were compared."
-    gap = record.incomplete(3 * HOUR, "no answer").complete(3 * HOUR + 1)
-    assert verdict(gap, 3 * HOUR) == "The comparison is incomplete: no answer."
+    record = ComparisonRecord()
+    assert format_verdict(record, HOUR) == "Nothing can be said yet: nothing was compared."
+    assert (
+        format_verdict(record.with_completed_round(HOUR), HOUR) == "Nothing can be said yet: no request was compared."
+    )
+    record = record.with_compared_events(["council", "execution"]).with_completed_round(HOUR)
+    assert format_verdict(record, 3 * HOUR) == "SWOOSH and WHOOSH have agreed for 2 h. 2 events were compared."
+    gap = record.with_gap(3 * HOUR, "no answer").with_completed_round(3 * HOUR + 1)
+    assert format_verdict(gap, 3 * HOUR) == "The comparison is incomplete: no answer."
 
 
 def test_the_page_shows_each_difference_and_escapes_every_text() -> None:
-    found = Difference("atlas", "council", "Council.Claims.Agent", BAD, "other_value", BAD, "bob", BAD, at_ms=HOUR)
-    record = Record().differs([found]).not_mapped(f"POST /{BAD}", HOUR, BAD).incomplete(HOUR, BAD)
-    shown = page(record, HOUR)
+    found = FieldDifference("atlas", "council", "Council.Claims.Agent", BAD, "other_value", BAD, "bob", BAD, at_ms=HOUR)
+    record = (
+        ComparisonRecord()
+        .with_differences([found])
+        .with_unmapped_request(f"POST /{BAD}", HOUR, BAD)
+        .with_gap(HOUR, BAD)
+    )
+    shown = render_html_report(record, HOUR)
     assert "another value" in shown and "bob" in shown and "&lt;script&gt;" in shown
     assert "<script" not in shown

@@ -28,9 +28,9 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, Any]]]:
     async def in_force(client: Any) -> Any:
         return the_chart()
 
-    monkeypatch.setattr(rollout, "command", command)
-    monkeypatch.setattr(rollout, "chart_in_force", in_force)
-    monkeypatch.setattr(rollout, "report", lambda connection, outcome: None)
+    monkeypatch.setattr(rollout, "propose_cluster_step", command)
+    monkeypatch.setattr(rollout, "fetch_active_chart", in_force)
+    monkeypatch.setattr(rollout, "report_outcome", lambda connection, outcome: None)
     return found
 
 
@@ -74,8 +74,8 @@ def test_a_cluster_on_the_first_chart_learns_how_to_get_the_next(
     tmp_path: Path, sent: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def first(client: Any) -> Any:
-        return next(chart for chart in packaged_chart().every() if chart.version == "1")
+        return next(chart for chart in packaged_chart().list_all_charts() if chart.version == "1")
 
-    monkeypatch.setattr(rollout, "chart_in_force", first)
+    monkeypatch.setattr(rollout, "fetch_active_chart", first)
     done = run(tmp_path, "resume", str(SHIPPED))
     assert done.exit_code == 1 and "swoosh upgrade activate" in done.output and sent == []

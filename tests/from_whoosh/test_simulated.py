@@ -8,8 +8,8 @@ from typing import Any
 import aiohttp
 import pytest
 
-from cluster.from_whoosh.simulated import Behaviour, Whoosh, application
-from cluster.from_whoosh.simulated_records import Records
+from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, build_whoosh_app
+from cluster.from_whoosh.simulated_records import WhooshDatabase
 from cluster.runtime.clock import SystemClock
 from tests.helpers.web import served
 
@@ -40,8 +40,10 @@ class Caller:
 @pytest.fixture
 async def caller() -> AsyncIterator[Caller]:
     clock = SystemClock()
-    whoosh = Whoosh(Records(":memory:", ("lead", "builder")), Behaviour(late_seconds=0.01), clock)
-    async with served(application(whoosh, clock)) as url, aiohttp.ClientSession() as session:
+    whoosh = SimulatedWhoosh(
+        WhooshDatabase(":memory:", ("lead", "builder")), WhooshFaultSettings(late_seconds=0.01), clock
+    )
+    async with served(build_whoosh_app(whoosh, clock)) as url, aiohttp.ClientSession() as session:
         yield Caller(url, session)
 
 

@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from cluster.cli import main
-from cluster.from_whoosh.calls import Calls
-from cluster.http.members import Report
-from cluster.network.outbound import Unreachable
+from cluster.from_whoosh.calls import CallStats
+from cluster.http.members import MemberReport
+from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Serve
@@ -25,24 +25,24 @@ HALT = {"sign": "error rate", "value": "19", "source": "failed_percent"}
 class Peers:
     """The other nodes. Those without a count do not answer."""
 
-    def __init__(self, **calls: Calls) -> None:
+    def __init__(self, **calls: CallStats) -> None:
         self.calls = calls
 
     async def send(self, peer: str, path: str, body: object) -> tuple[int, bytes]:
         if peer not in self.calls:
-            raise Unreachable(peer)
+            raise UnreachableError(peer)
         told = msgspec.Raw(msgspec.msgpack.encode(self.calls[peer]))
-        return 200, msgspec.msgpack.encode(Report("follower", 1, 0, 0, plugin_data=told))
+        return 200, msgspec.msgpack.encode(MemberReport("follower", 1, 0, 0, plugin_data=told))
 
 
-async def served(serve: Serve, url: str, **others: Calls) -> Caller:
+async def served(serve: Serve, url: str, **others: CallStats) -> Caller:
     """A node of a cluster whose rollout was halted. All parts are switched to SWOOSH."""
     desk = Desk(whoosh=WhooshSettings(legacy_url=url))
     desk.does("@cluster", "ROLLOUT_PLANNED", PLAN, by="admin")
     desk.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
     ask = await serve(desk, Peers(**others))
     if url:
-        desk.plugins[0].to_whoosh.calls = Calls(start="a", untold=3, left_to_whoosh=12)
+        desk.plugins[0].to_whoosh.calls = CallStats(start="a", untold=3, left_to_whoosh=12)
     return ask
 
 
@@ -55,7 +55,10 @@ async def status(ask: Caller, *options: str) -> Result:
 
 
 async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None:
-    others = {"n2": Calls(start="b", untold=2, left_to_whoosh=5), "n3": Calls(start="c", untold=1, left_to_whoosh=10)}
+    others = {
+        "n2": CallStats(start="b", untold=2, left_to_whoosh=5),
+        "n3": CallStats(start="c", untold=1, left_to_whoosh=10),
+    }
     ask = await served(serve, URL, **others)
     body = (await ask.get("/rollout")).body
     assert (body["untold"], body["left_to_whoosh"]) == (6, 27)
@@ -67,13 +70,13 @@ async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None
 
 
 async def test_a_node_that_does_not_answer_is_named(serve: Serve) -> None:
-    shown = await status(await served(serve, URL, n2=Calls(start="b", untold=2)))
+    shown = await status(await served(serve, URL, n2=CallStats(start="b", untold=2)))
     assert "WHOOSH did not take 5 changes" in shown.output
     assert "No answer from n3, so changes and calls there are not counted" in shown.output
 
 
 async def test_once_no_node_has_a_whoosh_it_is_replaced_and_no_stop_sign_counts(serve: Serve) -> None:
-    ask = await served(serve, "", n2=Calls(), n3=Calls())
+    ask = await served(serve, "", n2=CallStats(), n3=CallStats())
     shown = await status(ask)
     assert shown.exit_code == 0 and "WHOOSH: replaced; SWOOSH answers all callers" in shown.output
     assert "halted" not in shown.output.lower() and "legacy_url" not in shown.output
@@ -84,12 +87,15 @@ async def test_once_no_node_has_a_whoosh_it_is_replaced_and_no_stop_sign_counts(
 @pytest.mark.parametrize(
     ("others", "said"),
     [
-        ({"n2": Calls(start="b"), "n3": Calls()}, "none on the node that answered; whoosh.legacy_url is set on n2"),
-        ({"n2": Calls()}, "none on the nodes that answered"),
+        (
+            {"n2": CallStats(start="b"), "n3": CallStats()},
+            "none on the node that answered; whoosh.legacy_url is set on n2",
+        ),
+        ({"n2": CallStats()}, "none on the nodes that answered"),
     ],
 )
 async def test_it_is_not_replaced_while_another_node_may_have_it(
-    serve: Serve, others: dict[str, Calls], said: str
+    serve: Serve, others: dict[str, CallStats], said: str
 ) -> None:
     shown = await status(await served(serve, "", **others))
     assert shown.exit_code == 1 and f"WHOOSH: {said}\n" in shown.output
@@ -97,7 +103,7 @@ async def test_it_is_not_replaced_while_another_node_may_have_it(
 
 async def test_a_cluster_that_replaced_nothing_learns_how_to_begin(serve: Serve) -> None:
     desk = Desk()
-    ask = await serve(desk, Peers(n2=Calls(), n3=Calls()))
+    ask = await serve(desk, Peers(n2=CallStats(), n3=CallStats()))
     shown = await status(ask)
     assert shown.exit_code == 0 and "WHOOSH: none; set whoosh.legacy_url of every node" in shown.output
 

@@ -9,17 +9,17 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.workload.solo import TERM, Solo, the_chart
-from cluster.from_whoosh.calls import Calls
-from cluster.from_whoosh.legacy import Unread
-from cluster.from_whoosh.record import Record
-from cluster.from_whoosh.stop_signs import StopSigns
+from cluster.from_whoosh.calls import CallStats
+from cluster.from_whoosh.legacy import WhooshReadError
+from cluster.from_whoosh.record import ComparisonRecord
+from cluster.from_whoosh.stop_signs import StopSignMonitor
 from cluster.providers.provider import Leadership
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
 from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
-from swoosh.state import Rollout
+from swoosh.state import RolloutRegion
 from tests.from_whoosh.conftest import ATLAS, Pair
 from tests.helpers.desk import Desk
 from tests.helpers.running import running, turns
@@ -40,10 +40,10 @@ class Bench:
     def __init__(self) -> None:
         self.solo = Solo(the_chart())
         self.clock = ManualClock(self.solo.now_ms * 1000)
-        self.calls, self.record, self.compares = Calls(start="n1"), Record(), True
-        self.others: dict[str, Calls] = {}
-        self.each: Callable[[Calls], Calls] = lambda calls: calls.and_one(3, failed=False)
-        self.signs = StopSigns(lambda: self.record.summary, self._calls)
+        self.calls, self.record, self.compares = CallStats(start="n1"), ComparisonRecord(), True
+        self.others: dict[str, CallStats] = {}
+        self.each: Callable[[CallStats], CallStats] = lambda calls: calls.with_call_added(3, failed=False)
+        self.signs = StopSignMonitor(lambda: self.record.summary, self._calls)
         self.plan(1)
 
     def plan(self, number: int, **changes: Any) -> Accepted | Refused:
@@ -52,15 +52,15 @@ class Bench:
 
     def lead(self) -> Any:
         """Lead anew, as another node would: it knows only what is in the log."""
-        key = NodeKey.of(self.solo.keys["n1"])
+        key = NodeKey.from_private_key(self.solo.keys["n1"])
         self.leadership = Leadership(TERM, self.solo.machine, self.clock, key, self._submit)
         return running(self.signs.run(self.leadership))
 
-    async def seconds(self, count: int) -> Rollout:
+    async def seconds(self, count: int) -> RolloutRegion:
         for _ in range(count):
             self.calls = self.each(self.calls)
             if self.compares:
-                self.record = self.record.complete(self.now_ms)
+                self.record = self.record.with_completed_round(self.now_ms)
             self.clock.advance(1.0)
             self.solo.now_ms = self.now_ms
             await turns(8)
@@ -71,14 +71,14 @@ class Bench:
         self.record = replace(self.record, summary=summary | {"council": replace(summary["council"], **changes)})
 
     @property
-    def held(self) -> Rollout:
+    def held(self) -> RolloutRegion:
         return self.solo.machine.registry.cluster.rollout
 
     @property
     def now_ms(self) -> int:
         return self.clock.wall_us() // 1000
 
-    async def _calls(self) -> dict[str, Calls]:
+    async def _calls(self) -> dict[str, CallStats]:
         return {calls.start: calls for calls in (self.calls, *self.others.values())}
 
     async def _submit(self, items: Sequence[Item], deadline: float) -> list[Answer]:
@@ -104,8 +104,8 @@ async def test_a_difference_halts_within_two_seconds_and_only_a_new_plan_goes_on
 
 async def test_failing_and_slow_calls_halt_at_the_end_of_the_period() -> None:
     for each, sign in (
-        (lambda calls: calls.and_one(3, failed=True), "error rate"),
-        (lambda calls: calls.and_one(1_500, failed=False), "latency"),
+        (lambda calls: calls.with_call_added(3, failed=True), "error rate"),
+        (lambda calls: calls.with_call_added(1_500, failed=False), "latency"),
     ):
         bench = Bench()
         bench.each = each
@@ -114,9 +114,9 @@ async def test_failing_and_slow_calls_halt_at_the_end_of_the_period() -> None:
             assert (await bench.seconds(3)).sign == sign
 
 
-def with_errors(start: str) -> Calls:
+def with_errors(start: str) -> CallStats:
     """The calls of a node that had 19 errors before the plan was signed."""
-    return Calls(19, (19, *Calls().took[1:]), start)
+    return CallStats(19, (19, *CallStats().took[1:]), start)
 
 
 async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> None:
@@ -124,7 +124,7 @@ async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> N
     bench.others = {"n2": with_errors("n2"), "n3": with_errors("n3")}
     async with bench.lead():
         await bench.seconds(2)
-        bench.others["n2"] = Calls(start="n2 again")
+        bench.others["n2"] = CallStats(start="n2 again")
         assert (await bench.seconds(2 * PERIOD)).sign == "", "n2 restarted"
         away = bench.others.pop("n3")
         await bench.seconds(2 * PERIOD)
@@ -134,13 +134,13 @@ async def test_old_errors_do_not_count_when_a_node_restarts_or_comes_back() -> N
 
 async def test_new_errors_count_although_another_node_restarts_or_does_not_always_answer() -> None:
     bench = Bench()
-    bench.others = {"n2": with_errors("n2"), "n3": Calls(start="n3")}
+    bench.others = {"n2": with_errors("n2"), "n3": CallStats(start="n3")}
     async with bench.lead():
         await bench.seconds(2)
-        bench.others["n2"] = Calls(start="n2 again")
+        bench.others["n2"] = CallStats(start="n2 again")
         slow = bench.others.pop("n3")
         await bench.seconds(2)
-        bench.others["n3"] = slow.and_one(3, failed=True)
+        bench.others["n3"] = slow.with_call_added(3, failed=True)
         held = await bench.seconds(PERIOD)
         assert (held.sign, held.source) == ("error rate", "failed_percent")
 
@@ -178,12 +178,12 @@ async def test_quiet_projects_do_not_halt_but_a_whoosh_that_does_not_answer_does
 
     async def read(path: str) -> Any:
         if not answers:
-            raise Unread("WHOOSH is away")
+            raise WhooshReadError("WHOOSH is away")
         return await pair.read(path)
 
     async def sign_after(seconds: int) -> str:
         for _ in range(seconds):
-            await pair.comparison.round(read, pair.now_ms)
+            await pair.comparison.run_round(read, pair.now_ms)
             bench.record = pair.record
             await bench.seconds(1)
         return bench.held.sign

@@ -12,14 +12,14 @@ import pytest
 from aiohttp import ClientPayloadError, WSMsgType, web
 
 from cluster.from_whoosh import to_whoosh
-from cluster.from_whoosh.event import Event
+from cluster.from_whoosh.event import MirroredEvent
 from cluster.http.whoosh import webhooks
 from cluster.network.outbound import CONNECTIONS_PER_SYSTEM
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh.machine import Position
-from swoosh.outcome import Code, not_admitted, unknown
+from swoosh.outcome import Code, build_not_admitted, build_unknown_outcome
 from tests.from_whoosh.conftest import issue
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, Issue, delivery
@@ -83,7 +83,9 @@ async def legacy() -> AsyncIterator[Legacy]:
 def replacing(url: str, **routes: str) -> Desk:
     """A node that replaces the WHOOSH at ``url``, and is licensed."""
     desk = Desk(
-        whoosh=WhooshSettings(legacy_url=url, access=Access(anonymous=frozenset({"service", "agent", "developer"})))
+        whoosh=WhooshSettings(
+            legacy_url=url, access=BearerAccessConfig(anonymous=frozenset({"service", "agent", "developer"}))
+        )
     )
     desk.outbound_rules = type(desk.outbound_rules)(desk.clock, [url.removeprefix("http://")])
     desk.outbound_rules.closed = lambda project: None
@@ -92,7 +94,7 @@ def replacing(url: str, **routes: str) -> Desk:
     return desk
 
 
-async def copies(desk: Desk) -> list[Event]:
+async def copies(desk: Desk) -> list[MirroredEvent]:
     """What was offered to the comparison since it was asked last."""
     return list((await desk.plugins[0].mirror.translated()).events)
 
@@ -147,12 +149,12 @@ async def test_a_busy_whoosh_is_told_after_a_short_pause_only(
 async def test_whoosh_is_told_of_an_event_once_it_is_decided(
     legacy: Legacy, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(webhooks, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 0.05)
+    monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     desk = replacing(legacy.url)
     desk.config.issues = IssueSettings(**SECRET_KEYS)
     desk.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
-    desk.unreadable = not_admitted(Code.NO_LEADER, "no leader is known")
+    desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
     body, headers = delivery("gitea", Issue("gitea", "mona", "swoosh").opened())
     reply = await (await serve(desk)).post("/webhooks/gitea", body, headers=headers)
     assert (reply.status, legacy.heard) == (202, [])
@@ -163,7 +165,7 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
 
 async def test_a_change_that_nobody_knows_of_counts_as_untold(legacy: Legacy, serve: Serve) -> None:
     desk = replacing(legacy.url)
-    desk.instead = lambda items: [unknown("leadership was lost")] * len(items)
+    desk.instead = lambda items: [build_unknown_outcome("leadership was lost")] * len(items)
     ask = await serve(desk)
     reply = await ask.post("/api/v1/projects", PROJECT, checked=False)
     assert (reply.body["code"], legacy.heard) == ("OUTCOME_UNKNOWN", [])
@@ -185,7 +187,7 @@ async def test_only_swoosh_decides_about_a_council_that_it_holds(legacy: Legacy,
 async def test_agents_do_not_wait_for_this_cluster_while_whoosh_answers(
     legacy: Legacy, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(to_whoosh, "TELL_SECONDS", 0.01)
+    monkeypatch.setattr(to_whoosh, "SYNC_TIMEOUT_SECONDS", 0.01)
     desk = replacing(legacy.url, council="legacy")
     monkeypatch.setattr(desk, "read", lambda *_: asyncio.Event().wait())  # there is no quorum
     reply = await (await serve(desk)).post("/api/v1/agents/register", {"agent_id": "ada"}, checked=False)

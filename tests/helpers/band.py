@@ -7,7 +7,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.network.outbound import Blocked, Call, Reply
+from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply
 from cluster.providers.backbeat import PACE_SECONDS, Backbeat, BackbeatSettings
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item
@@ -36,9 +36,9 @@ class Gate:
         assert (system, url) == ("backbeat", URL)
         self.asked += 1
         if self.closed is not None:
-            raise Blocked(self.closed)
+            raise OutboundBlocked(self.closed)
 
-    async def request(self, call: Call) -> Reply:
+    async def request(self, call: OutboundCall) -> Reply:
         raise AssertionError("BACKBEAT is no HTTP service")
 
 

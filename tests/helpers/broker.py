@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from cluster.network.outbound import Unreachable, address_of
+from cluster.network.outbound import UnreachableError, extract_host_and_port
 from cluster.providers.broker import BrokerConnection, OnMessage
 
 
@@ -29,7 +29,7 @@ class MemoryBroker:
 
     async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
         if not self._up:
-            raise Unreachable(f"{address_of(url)}: connection refused")
+            raise UnreachableError(f"{extract_host_and_port(url)}: connection refused")
         self.lines.append(MemoryLine(self, tuple(subjects), hear))
         return self.lines[-1]
 
@@ -58,7 +58,7 @@ class MemoryLine:
 
     async def publish(self, subject: str, data: bytes, headers: Mapping[str, str]) -> None:
         if self.disconnect_reason is not None:
-            raise Unreachable(self.disconnect_reason)
+            raise UnreachableError(self.disconnect_reason)
         self._broker.said.append(Said(subject, data, headers))
 
     async def close(self) -> None:

@@ -66,7 +66,7 @@ class Authority:
 
 
 def pin_of(authority):
-    return pins.pin_of_key(certificates.public_key(authority.key.read_bytes(), "key"))
+    return pins.compute_key_pin(certificates.derive_public_key_der(authority.key.read_bytes(), "key"))
 
 
 def certificate_of(authority, clock=None):

@@ -2,7 +2,7 @@
 
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh import windows
 from swoosh.hashing import digest
 from swoosh.outcome import Accepted
@@ -33,7 +33,9 @@ class CouncilDesk(Desk):
     @classmethod
     def seated(cls, **settings):
         desk = cls(
-            clock=Tide(), whoosh=WhooshSettings(access=Access({}, anonymous=frozenset({"admin"}))), settings=settings
+            clock=Tide(),
+            whoosh=WhooshSettings(access=BearerAccessConfig({}, anonymous=frozenset({"admin"}))),
+            settings=settings,
         )
         desk.begins("atlas", "https://git.example/atlas")
         electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
@@ -73,7 +75,7 @@ class CouncilDesk(Desk):
     def step(self, transition, inputs=None, *, agent=None, by="proposer"):
         """Take a step in the window that it needs. With ``agent``, the node signs on behalf of that agent."""
         project, now_ms = self.machine.project("atlas"), self.clock.ms
-        current = windows.current(self.machine.registry, now_ms)
+        current = windows.find_current_window(self.machine.registry, now_ms)
         is_reverb = self.chart.project.transitions[transition].window == "reverb"
         window = self.regions.execution.active_window_id if is_reverb else current.id
         if not agent:

@@ -15,7 +15,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import asdict
 
-from cluster.config.file import Http
+from cluster.config.file import HttpSection
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
 from cluster.node.cleanup import CleanupProgress
@@ -34,7 +34,7 @@ from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
 from cluster.raft.driver import PeerStatus, Role
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.node_key import NodeKey
-from cluster.shhh.policy import BUILT_IN, Policy
+from cluster.shhh.policy import BUILT_IN, SecretPolicy
 from cluster.shhh.scanner import Scanner
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.oldest_records import iterate_oldest_steps
@@ -43,14 +43,14 @@ from cluster.storage.store import Store
 from swoosh import entry as log_entry
 from swoosh import genesis, hlc, principal, proposal, signing
 from swoosh.chart import load_chart
-from swoosh.entry import FactItem, Item, LogEntry, ProposalItem, signers_of
-from swoosh.genesis import Genesis, Registered
+from swoosh.entry import FactItem, Item, LogEntry, ProposalItem, list_item_signers
+from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.hashing import digest_file
 from swoosh.machine import Applied, Machine, Position
 from swoosh.outcome import Accepted, Answer, Refused, Unavailable
-from swoosh.quorum import Vote
+from swoosh.quorum import SubmittedVote
 from swoosh.reducer import Place
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 
 CHART = load_chart((Path(__file__).parents[2] / "statechart.yaml").read_text(encoding="utf-8"))
 ROLES = {
@@ -72,7 +72,7 @@ class Key:
 
     def __init__(self, name: str) -> None:
         self.private = Ed25519PrivateKey.from_private_bytes(name.encode().ljust(32, b".")[:32])
-        self.principal = principal.name_of(self.private.public_key().public_bytes_raw())
+        self.principal = principal.format_principal(self.private.public_key().public_bytes_raw())
 
     def sign(self, preimage: bytes) -> str:
         return signing.sign(self.private, preimage)
@@ -103,14 +103,14 @@ class Desk:
     recovery_s: float | None = 0.25
     stopping: bool = False
     first_index: int = 1
-    policy: Policy = BUILT_IN
+    policy: SecretPolicy = BUILT_IN
     settings: dict[str, Any] = field(default_factory=dict)
     plugins: Sequence[Any] = ()
     look_back: Any = None
     crowded: Unavailable | None = None
 
     def __post_init__(self) -> None:
-        people = tuple(Registered(name, KEYS[name].principal, roles) for name, roles in ROLES.items())
+        people = tuple(GenesisIdentity(name, KEYS[name].principal, roles) for name, roles in ROLES.items())
         self.genesis = Genesis("ab" * 32, ("n1", "n2", "n3"), people, self.settings, CHART.hash, self.insecure, 0)
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
@@ -124,9 +124,11 @@ class Desk:
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,
-            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=KachingSettings(), archive=ArchiveSettings()),
+            file=SimpleNamespace(
+                http=HttpSection(listen=":0", **rates), kaching=KachingSettings(), archive=ArchiveSettings()
+            ),
         )
-        rows = genesis.initial_rows(self.genesis, CHART)
+        rows = genesis.build_initial_rows(self.genesis, CHART)
         self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})
         self.machine = Machine(CHART, self.cluster_id, self.store)
         self.votes = VoteCollector(self.machine)
@@ -202,7 +204,7 @@ class Desk:
     ) -> list[Answer]:
         return await self.submit(items, deadline, dry_run=dry_run, in_turn=in_turn)
 
-    async def tally_votes(self, project: str, vote: Vote | None, deadline: float) -> TallyResult:
+    async def tally_votes(self, project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
         return self.unreadable or self.votes.tally(project, vote)
 
     tally_votes_as_leader = tally_votes
@@ -214,14 +216,14 @@ class Desk:
     def _judge(self, item: Item, dry_run: bool) -> Sequence[Answer]:
         position = self.machine.position
         index, stamp = position.index + 1, max(self.clock.wall_us(), position.stamp_us + 1)
-        layer = self.machine.pending.open()
-        outcomes = layer.judge(Place(index, 1, stamp), item)
+        layer = self.machine.pending.open_overlay()
+        outcomes = layer.evaluate_item(Place(index, 1, stamp), item)
         changes = any(not isinstance(o, Refused) and not getattr(o, "duplicate", False) for o in outcomes)
-        for outcome, signer in zip(outcomes, signers_of(item), strict=True):
+        for outcome, signer in zip(outcomes, list_item_signers(item), strict=True):
             if isinstance(outcome, Refused):
                 self.store.record_refusal(outcome, stamp, signer)
         if dry_run or not changes:
-            return layer.explained(outcomes) if dry_run else outcomes
+            return layer.attach_field_changes(outcomes) if dry_run else outcomes
         applied = self.machine.apply(index, 1, log_entry.encode(LogEntry(CHART.hash, "n1", 1, stamp, (item,))))
         self.store.commit(applied)
         for listener in self.on_applied:
@@ -279,8 +281,8 @@ class Desk:
     ) -> None:
         """Propose something that is accepted."""
         held = self.machine.project(project)
-        last = hlc.ZERO if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
-        later, key = hlc.merge(self.clock.wall_us() // 1000, last), f"{transition}:{held.seq if held else 0}"
+        last = hlc.ZERO_HLC if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
+        later, key = hlc.compute_next_hlc(self.clock.wall_us() // 1000, last), f"{transition}:{held.seq if held else 0}"
         more = {"project": project, "inputs": inputs, "hlc": str(later), "window_id": window_id}
         sent = self.signed(self.draft(transition, key, by, **more))
         admitted = self.admission.check_proposal(sent)
@@ -333,12 +335,12 @@ class Desk:
             "body": body,
             "provider": KEYS[by].principal,
         }
-        return {**unsigned, "signature": KEYS[by].sign(signing.fact_preimage(unsigned, self.cluster_id))}
+        return {**unsigned, "signature": KEYS[by].sign(signing.build_fact_preimage(unsigned, self.cluster_id))}
 
     def order(self, name: str, by: str = "admin", **members: Any) -> dict[str, Any]:
         """A signed order to this node."""
         unsigned = {"order": name, "node": "n1", "hlc": self.now_hlc(), "signer": KEYS[by].principal, **members}
-        return {**unsigned, "signature": KEYS[by].sign(signing.order_preimage(unsigned, self.cluster_id))}
+        return {**unsigned, "signature": KEYS[by].sign(signing.build_order_preimage(unsigned, self.cluster_id))}
 
 
 class FakeSnapshots:
@@ -354,8 +356,8 @@ class FakeSnapshots:
     def force(self) -> None:
         self.asked += 1
 
-    def manifests(self) -> list[Manifest]:
-        return [Manifest(7, 1, str(hlc.HLC(1, 0)), 2, "sha256-" + "a" * 64, CHART.hash)]
+    def manifests(self) -> list[SnapshotManifest]:
+        return [SnapshotManifest(7, 1, str(hlc.HLC(1, 0)), 2, "sha256-" + "a" * 64, CHART.hash)]
 
 
 class FakeShelf:
@@ -363,7 +365,7 @@ class FakeShelf:
 
     content = bytes(range(97)) * 20
 
-    def manifests(self) -> list[Manifest]:
+    def manifests(self) -> list[SnapshotManifest]:
         return FakeSnapshots().manifests()
 
     async def files(self, index: int) -> tuple[SnapshotFile, ...]:

@@ -11,10 +11,10 @@ from chaos.workload.solo import Solo, key_of
 from cluster.providers.hmmm_votes import VOTE
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, FactAccepted
-from swoosh.principal import NODE_ROLES, name_of
+from swoosh.principal import NODE_ROLES, format_principal
 from swoosh.proposal import DEFAULT_PROJECT
-from swoosh.quorum import APPROVE, Vote
-from swoosh.regions.council import Poll, poll
+from swoosh.quorum import APPROVE_MOTION, SubmittedVote
+from swoosh.regions.council import CouncilPoll, build_poll
 from swoosh.state import as_project
 
 NODES = ("n1", "n2", "n3")
@@ -24,7 +24,7 @@ def let_nodes_vote(solo: Solo, names: Sequence[str] = NODES) -> None:
     """Register a key for each node, with the roles node and elector."""
     for name in names:
         key = solo.keys.setdefault(name, key_of(name))
-        principal = name_of(key.public_key().public_bytes_raw())
+        principal = format_principal(key.public_key().public_bytes_raw())
         solo.names[principal], solo.principals[name] = name, principal
         accepted(solo.propose("IDENTITY_ADDED", {"principal": principal, "name": name, "roles": list(NODE_ROLES)}))
 
@@ -48,17 +48,17 @@ def accepted(outcome: Any) -> Accepted:
     return outcome
 
 
-def asked(machine: Machine, motion: str = APPROVE, project: str = DEFAULT_PROJECT) -> Poll:
+def asked(machine: Machine, motion: str = APPROVE_MOTION, project: str = DEFAULT_PROJECT) -> CouncilPoll:
     """The motion that electors may vote on now."""
     held = machine.project(project)
     assert held is not None
     known = machine.registry.cluster.identities.entries.get
-    found = poll(project, as_project(held.regions).council, motion, known)
-    assert isinstance(found, Poll), found
+    found = build_poll(project, as_project(held.regions).council, motion, known)
+    assert isinstance(found, CouncilPoll), found
     return found
 
 
-def cast(on: Poll, machine: Machine, voter: str, sign: Callable[[bytes], str], **changed: Any) -> Vote:
+def cast(on: CouncilPoll, machine: Machine, voter: str, sign: Callable[[bytes], str], **changed: Any) -> SubmittedVote:
     """A vote on that motion, with changes if given."""
     ballot = {
         "cluster_id": machine.cluster_id,
@@ -68,7 +68,7 @@ def cast(on: Poll, machine: Machine, voter: str, sign: Callable[[bytes], str], *
         "vote": on.motion,
         **changed,
     }
-    unsigned = Vote(**ballot, voter=voter, signature="")
+    unsigned = SubmittedVote(**ballot, voter=voter, signature="")
     return msgspec.structs.replace(unsigned, signature=sign(unsigned.preimage))
 
 

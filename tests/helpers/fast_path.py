@@ -3,20 +3,20 @@
 from urllib.parse import urlsplit
 
 from swoosh.client import Accepted, Board, Client, Key
-from swoosh.client.local_reads import LocalReads
+from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.transport import HttpTransport
 from tests.helpers.desk import KEYS
 
 
 def record_fast_requests(listener, monkeypatch):
     """A list that gets the parsed head of each request that takes the listener's fast path."""
-    heads, answer = [], listener._fast_path.answer
+    heads, answer = [], listener._fast_path.serve_request
 
     def recording(connection, head, data):
         heads.append(head.message)
         return answer(connection, head, data)
 
-    monkeypatch.setattr(listener._fast_path, "answer", recording)
+    monkeypatch.setattr(listener._fast_path, "serve_request", recording)
     return heads
 
 
@@ -31,7 +31,7 @@ async def use_the_sdk(desk, url, token):
 
         return record
 
-    for project, transport in (("apollo", HttpTransport(bearer=token)), ("gemini", LocalReads(bearer=token))):
+    for project, transport in (("apollo", HttpTransport(bearer=token)), ("gemini", LoopbackTransport(bearer=token))):
         desk.begins(project)
         transport.request = recording(transport.request)
         key = Key(KEYS["operator"].private)

@@ -6,14 +6,14 @@ from cluster.agents.home import find_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.audit import AuditRequirements, audit_history
 from cluster.agents.receipts.comparing import read_repository_facts
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.trust import parse_trust
-from cluster.agents.runner.attempt import Attempt
-from cluster.agents.runner.connection import Connection
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.runner.attempt import TaskAttempt
+from cluster.agents.runner.connection import AgentConnection
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.github import GitHubServer
@@ -33,8 +33,8 @@ class Team(Story):
         self.git("config", "user.email", "pat@example.org")
         self.atlas.git("switch", "--quiet", "--detach")
         self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await find_home(self.mine)
-        self.workspaces = Workspaces(self.home, self.clock, SandboxMode.OFF)
-        await self.rules(check, target=TARGET)
+        self.workspaces = WorkspaceFactory(self.home, self.clock, SandboxMode.OFF)
+        await self.rules(check, target=DEFAULT_TARGET_BRANCH)
         sure(await self.board("op").set_delivery(Delivery("github")))
         sure(await self.board("op").add([{"id": "parser", "title": "Write the parser"}]))
         return self
@@ -61,20 +61,20 @@ class Team(Story):
         await self.helper().catch_up()
 
     async def attempt(self, name="parser"):
-        connection = Connection(self.board("alice").client, PROJECT, self.clock, 600)
-        attempt = await Attempt.claim(
+        connection = AgentConnection(self.board("alice").client, PROJECT, self.clock, 600)
+        attempt = await TaskAttempt.claim(
             AgentIdentity("claude", "claude"), connection, GitRepository(self.workspaces), name
         )
-        await attempt.open()
+        await attempt.open_workspace()
         return attempt
 
     async def hand_in(self, attempt, files, *, approve=True):
         for file, text in files.items():
             (attempt.workspace.folder / file).write_text(text)
-        saved = await attempt.save()
-        submission = await attempt.inspect(saved, attempt.task.title)
+        saved = await attempt.save_work()
+        submission = await attempt.run_submission_gate(saved, attempt.task.title)
         await attempt.submit(submission, await attempt.publish(saved, submission), "I wrote it.")
-        await attempt.close()
+        await attempt.close_workspace()
         if approve:
             sure(await self.board("bob").judge(attempt.name, submission.commit, "approve", reason="Looks right"))
         return submission.commit

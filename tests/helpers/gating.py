@@ -5,8 +5,8 @@ import subprocess
 
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import AgentIdentity, GateRefusal, SandboxMode, SavedWork, Submission
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.gate import gate
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.gate import run_submission_gate
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
@@ -38,11 +38,15 @@ class Story:
         return SavedWork(self.base, head, head, tree, changed=True)
 
     async def workspaces(self):
-        return Workspaces(await find_home(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces")
+        return WorkspaceFactory(
+            await find_home(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces"
+        )
 
     async def gate(self, work, title="Write the parser", **rules):
         saved = self.work(work) if isinstance(work, str) else work
-        return await gate(await self.workspaces(), ADA, "parser", saved, title, TaskRules("main", **rules))
+        return await run_submission_gate(
+            await self.workspaces(), ADA, "parser", saved, title, TaskRules("main", **rules)
+        )
 
     async def passed(self, work, **more):
         result = await self.gate(work, **more)

@@ -28,7 +28,7 @@ import pytest
 
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import create_forge_client
-from cluster.chaos.programs import answers, free_port
+from cluster.chaos.programs import find_free_port, is_listening
 from cluster.runtime.clock import SystemClock
 from swoosh.state import ForgeKind
 
@@ -97,7 +97,7 @@ class Gitea:
 
     def __init__(self, port=None, trusted_key=None):
         self._trusted_key = trusted_key
-        self.port = port or free_port()
+        self.port = port or find_free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.folder = Path(tempfile.mkdtemp(prefix="gitea-"))
         self.tokens = {}
@@ -127,7 +127,7 @@ class Gitea:
         command, log = [program, "--config", settings], self.folder / "log.txt"
         with log.open("w") as file:
             self._process = subprocess.Popen([*command, "web"], stdout=file, stderr=file, **how)
-        while not answers(("127.0.0.1", self.port)):
+        while not is_listening(("127.0.0.1", self.port)):
             assert self._process.poll() is None, log.read_text()
             time.sleep(0.05)
         create = ["admin", "user", "create", "--admin", "--username", "keeper", "--email", "keeper@example.invalid"]

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.config import inherited
+from cluster.config import copy_env_variables
 from cluster.runtime.clock import SystemClock
-from cluster.worker.repository import INHERITED, Bounds, Git
+from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader, RepositoryLimits
 
 if shutil.which("git") is None:
     pytest.skip("git is not installed", allow_module_level=True)
@@ -20,9 +20,9 @@ if shutil.which("git") is None:
 PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false")
 
 
-def git(bounds: Bounds | None = None) -> Git:
+def git(bounds: RepositoryLimits | None = None) -> GitRepositoryReader:
     """Git, as a worker runs it."""
-    return Git(SystemClock(), inherited(*INHERITED), bounds)
+    return GitRepositoryReader(SystemClock(), copy_env_variables(*INHERITED_GIT_VARIABLES), bounds)
 
 
 class Repository:

@@ -18,10 +18,10 @@ from chaos.simulation.node_config import node_config
 from chaos.simulation.process import ProcessEnded
 from chaos.workload.solo import Solo, key_of, the_chart
 from cluster import config as config_of
-from cluster.http.peer_app import CALLS
-from cluster.http.request import NODE
+from cluster.http.peer_app import PEER_CALL_HANDLERS
+from cluster.http.request import NODE_APP_KEY
 from cluster.integrity import verify
-from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
+from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
 from cluster.node.node import Node
 from cluster.node.parts import DEFAULT_INTERVALS, NodeDependencies, NodeIntervals
 from cluster.providers.provider import Provider
@@ -38,15 +38,15 @@ from cluster.storage.store import Store as StateStore
 from swoosh import genesis, principal, state
 from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.outcome import Accepted, Answer
 from swoosh.principal import NODE_ROLES
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 from tests.helpers.raft_group import Hosts, OurHost, RaftProcess
 
 ANSWER_SECONDS = 10.0
-ANSWERING: dict[str, Any] = {call.path: (call, handler) for call, handler in CALLS}
+ANSWERING: dict[str, Any] = {call.path: (call, handler) for call, handler in PEER_CALL_HANDLERS}
 
 
 class NodeHost(OurHost):
@@ -70,9 +70,11 @@ class NodeHost(OurHost):
     def fill(self, incarnation: bytes, *, rejoining: bool) -> None:
         super().fill(incarnation, rejoining=rejoining)
         document = {"genesis": genesis.encode(self.beginning)}
-        StateStore.create(self.kv, genesis.initial_rows(self.beginning, self.cluster.people.chart), ORIGIN, document)
+        StateStore.create(
+            self.kv, genesis.build_initial_rows(self.beginning, self.cluster.people.chart), ORIGIN, document
+        )
 
-    def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
+    def examine(self, store: KeyValue, manifest: SnapshotManifest) -> str | None:
         report = verify.verify_checkpoint(store, self.chart or self.cluster.people.chart, manifest)
         return str(report.findings) if report.findings else None
 
@@ -92,13 +94,13 @@ class NodeProcess(RaftProcess):
             keys={"scrub_seconds": cluster.scrub_period, "projects_per_signer": cluster.projects_per_signer},
             keep=cluster.keep,
             install_rate=cluster.bytes_per_second,
-            outbound=config_of.Outbound(allow=tuple(cluster.reachable)),
+            outbound=config_of.OutboundSection(allow=tuple(cluster.reachable)),
             whoosh=WhooshSettings(agents=tuple(cluster.agents)),
         )
         parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{cluster.seed}/{self.name}/{host.starts}"),
-            key=NodeKey.of(people.keys[self.name if cluster.voting else "n1"]),
+            key=NodeKey.from_private_key(people.keys[self.name if cluster.voting else "n1"]),
             kv=host.kv,
             witness=host.witness,
             syncer=self.syncer,
@@ -120,15 +122,15 @@ class NodeProcess(RaftProcess):
                 pace=cluster.pace,
                 make_providers=providers,
             )
-        except Corrupt as error:
-            exits.unforeseen("the node cannot be put together", error)
+        except CorruptDataError as error:
+            exits.exit_on_unhandled_error("the node cannot be put together", error)
         self.raft = host.raft = host.node.raft
 
     async def main(self) -> None:
         await self.host.node.start()
 
 
-async def nothing_sent(call: Call, patience: float) -> Reply:
+async def nothing_sent(call: OutboundCall, patience: float) -> Reply:
     raise OSError("this node has no way to outside systems")
 
 
@@ -142,15 +144,15 @@ class Neighbours:
         cluster = self._host.cluster
         await self._host.clock.sleep(cluster.random.uniform(*cluster.latency))
         if peer not in self._host.links or body is None:
-            raise Unreachable(f"{peer} is out of reach")
+            raise UnreachableError(f"{peer} is out of reach")
         name, _, query = path.partition("?")
         call, handler = ANSWERING[name]
         question = call.question.decode(b"".join([part async for part in body]))
-        request: Any = SimpleNamespace(app={NODE: cluster.node(peer)}, query=query)
+        request: Any = SimpleNamespace(app={NODE_APP_KEY: cluster.node(peer)}, query=query)
         try:
             answer = await cluster.call(cluster.host(peer), handler(request, self._host.name, question))
         except ProcessEnded:
-            raise Unreachable(f"{peer} has ended") from None
+            raise UnreachableError(f"{peer} has ended") from None
         return 200, msgspec.msgpack.encode(answer)
 
 
@@ -272,15 +274,15 @@ class Group(Hosts[NodeHost]):
 
     def __exit__(self, *_: object) -> None:
         super().__exit__()
-        exits.disarm()
+        exits.disarm_failpoints()
 
 
 def with_voting(people: Solo, names: Sequence[str]) -> genesis.Genesis:
     """A genesis in which each of these nodes has its own key, as `swoosh init` makes it."""
     people.keys |= {name: key_of(name) for name in names}
-    principals = {name: principal.name_of(people.keys[name].public_key().public_bytes_raw()) for name in names}
+    principals = {name: principal.format_principal(people.keys[name].public_key().public_bytes_raw()) for name in names}
     others = [each for each in people.genesis.identities if each.name not in principals]
-    nodes = [genesis.Registered(name, who, NODE_ROLES) for name, who in principals.items()]
+    nodes = [genesis.GenesisIdentity(name, who, NODE_ROLES) for name, who in principals.items()]
     return msgspec.structs.replace(people.genesis, identities=(*others, *nodes))
 
 

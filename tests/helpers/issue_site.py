@@ -14,11 +14,11 @@ from chaos.simulation.virtual_time import VirtualLoop
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
 from cluster.agents.issues.driver import IssueSync
-from cluster.agents.policy.text import scanner
+from cluster.agents.policy.text import get_secret_scanner
 from cluster.runtime.clock import SystemClock
 from swoosh import outcome
 from swoosh.client import Accepted, Board, Refused, Unknown
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from tests.helpers.forge_servers.github import GitHubServer
 
 COMMIT, MERGE = "1" * 40, "2" * 40
@@ -172,7 +172,7 @@ class _Board(Board):
     async def read(self):
         board = self._site.solo.regions().tasks
         if self._read[0] is not board:
-            self._read = board, Seen(board.rules, self._site.tasks)
+            self._read = board, BoardSnapshot(board.rules, self._site.tasks)
         return self._read[1]
 
     async def changes(self, *but):
@@ -182,11 +182,11 @@ class _Board(Board):
             if await heard.get() not in but:
                 yield
 
-    async def _step(self, transition, idem_key, **inputs):
+    async def _propose_step(self, transition, idem_key, **inputs):
         site = self._site
         site.sent.append(transition)
         await site.sleep(0.01)
-        if findings := scanner().scan(inputs):
+        if findings := get_secret_scanner().scan(inputs):
             return Refused("QUARANTINED", findings=tuple({"rule": each.rule} for each in findings))
         answer = site.propose("pam", transition, inputs)
         await site.sleep(0.01)

@@ -12,9 +12,13 @@ import json
 from base64 import b64encode
 from typing import Any
 
-from cluster.security.secret_files import Secret
+from cluster.security.secret_files import SecretString
 
-SECRETS = {"gitea": Secret("between gitea and us"), "github": Secret("between github and us"), "gitlab": Secret("tok")}
+SECRETS = {
+    "gitea": SecretString("between gitea and us"),
+    "github": SecretString("between github and us"),
+    "gitlab": SecretString("tok"),
+}
 SECRET_KEYS = {f"{forge}_secret": secret for forge, secret in SECRETS.items()}
 """The same as keys of `[issues]`."""
 MEMBERS = {"mona": 1, "max": 2}

@@ -37,7 +37,7 @@ class Leading:
         self.solo = Solo(the_chart(), settings=settings)
         self.clock = ManualClock(self.solo.now_ms * 1000)
         self.submitted: list[Item] = []
-        self.facts: list[facts.Fact] = []
+        self.facts: list[facts.SubmittedFact] = []
         self.instead: Answer | None = None
         """The answer to all that is submitted, if it does not reach the log."""
         self._kept = self.solo.source.commit
@@ -46,7 +46,7 @@ class Leading:
 
     def lead(self, term: int = TERM) -> None:
         """A new term begins for this node."""
-        key = NodeKey.of(self.solo.keys[self.signer])
+        key = NodeKey.from_private_key(self.solo.keys[self.signer])
         self.leadership = Leadership(term, self.solo.machine, self.clock, key, self.submit, enqueue_note=self.take_note)
 
     def commit(self, applied: Applied) -> None:
@@ -58,7 +58,7 @@ class Leading:
         self.submitted += items
         if self.instead is not None:
             return [self.instead] * len(items)
-        self.facts += [facts.decode(item.sent) for item in items if isinstance(item, FactItem)]
+        self.facts += [facts.decode_fact(item.sent) for item in items if isinstance(item, FactItem)]
         return list(self.solo.apply(*items).outcomes)
 
     def take_note(self, note: Note, done: Callable[[bool], None]) -> None:
@@ -78,7 +78,7 @@ class Leading:
         """Bring a project to where it should be. It is the project of all that follows."""
         self.solo.project = project or self.solo.project
         steer.drive(self.solo, until)
-        self.clock.set_wall(self.solo.now_ms * 1000)
+        self.clock.set_wall_time_us(self.solo.now_ms * 1000)
 
     def running(self) -> AbstractAsyncContextManager[None]:
         """Let the provider work during the block."""

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import pytest
 
-from chaos.live import Program
+from chaos.live import BackgroundProgram
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from tests.helpers import scripted_claude
 
@@ -69,7 +69,9 @@ class Machine:
         *before, last = lines.splitlines()
         log = self.folder / f"terminal-{len(self._programs)}.log"
         script = "\n".join([*before, f"exec {last}"])
-        program = Program(log, "sh", "-ec", script, cwd=folder or self.top, variables=self.variables | variables)
+        program = BackgroundProgram(
+            log, "sh", "-ec", script, cwd=folder or self.top, variables=self.variables | variables
+        )
         self._programs.append(self._start(program))
         return program
 

@@ -14,10 +14,10 @@ from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Outcome
-from swoosh.client.transport import SystemEntropy
+from swoosh.client.transport import SystemClientEntropy
 from swoosh.state import BoardTask, MergeQueue, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
@@ -61,7 +61,7 @@ class Story:
             self.said.append(text)
 
     def board(self, signer: str = "op") -> Told:
-        return Told(sdk(self.world, signer, SystemEntropy()))
+        return Told(sdk(self.world, signer, SystemClientEntropy()))
 
     async def rules(self, check: str = "", *, target: str = "", tries: int = 3, setup: str = "") -> None:
         sure(await self.board("op").configure(TaskRules("main", target, check, approvals=1, tries=tries)))
@@ -113,11 +113,13 @@ class Story:
 
     def merges(self) -> list[str]:
         """The tasks that were merged, in order."""
-        text = self.atlas.git("log", "--reverse", "--merges", "--format=%(trailers:key=Task,valueonly)", TARGET)
+        text = self.atlas.git(
+            "log", "--reverse", "--merges", "--format=%(trailers:key=Task,valueonly)", DEFAULT_TARGET_BRANCH
+        )
         return text.split()
 
     def text(self, file: str) -> str:
-        return self.atlas.git("show", f"{TARGET}:{file}")
+        return self.atlas.git("show", f"{DEFAULT_TARGET_BRANCH}:{file}")
 
 
 def sure(outcome: Outcome) -> None:

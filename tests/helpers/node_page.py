@@ -2,9 +2,9 @@
 
 from contextlib import asynccontextmanager
 
-from cluster.http.app import public_app
-from cluster.http.listener import Listener
-from cluster.http.request import Limits
+from cluster.http.app import build_public_app
+from cluster.http.listener import HttpListener
+from cluster.http.request import ListenerLimits
 from cluster.telemetry.metrics import Metrics
 from tests.helpers.desk import CHART, Desk
 
@@ -27,7 +27,7 @@ SET_HIDDEN = """(value) => {
 @asynccontextmanager
 async def serving(desk, context):
     """The address of the desk's page. The tabs of ``context`` are closed before it stops."""
-    listener = Listener(public_app(desk, Metrics(CHART)), desk.clock, Limits())
+    listener = HttpListener(build_public_app(desk, Metrics(CHART)), desk.clock, ListenerLimits())
     await listener.start("127.0.0.1", 0)
     try:
         yield f"http://127.0.0.1:{listener.port}/"

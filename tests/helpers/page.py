@@ -12,10 +12,10 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from chaos.live import Program, free_port, swoosh
+from chaos.live import BackgroundProgram, find_free_port, swoosh
 from cluster.agents.home import Home
-from cluster.agents.page.address import page_url, stored_port, token_of
-from cluster.chaos.programs import SWOOSH
+from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
+from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client import Accepted, Board
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
@@ -51,11 +51,13 @@ class Up:
     def start(self, *words, **variables):
         """Run `swoosh up` with these options, and wait until it is ready. After ``stop`` it can be started again."""
         self._starts += 1
-        port = () if self.home.cluster_file.exists() or "--join" in words else ("--port", free_port())
+        port = () if self.home.cluster_file.exists() or "--join" in words else ("--port", find_free_port())
         log = self.folder / f"up-{self._starts}.log"
-        self.program = Program(log, *SWOOSH, "up", *port, *words, cwd=self.top, variables=self.variables | variables)
+        self.program = BackgroundProgram(
+            log, *SWOOSH_COMMAND, "up", *port, *words, cwd=self.top, variables=self.variables | variables
+        )
         self.program.start()
-        self.program.until_said("Take over:")
+        self.program.wait_for_log_pattern("Take over:")
         return self
 
     def stop(self):
@@ -69,7 +71,7 @@ class Up:
     @property
     def url(self):
         """The address of the page server, with a slash at its end and without the token."""
-        return page_url(stored_port(self.home))
+        return build_page_url(read_stored_port(self.home))
 
     @property
     def node_url(self):
@@ -78,7 +80,7 @@ class Up:
 
     @property
     def token(self):
-        return token_of(self.home)
+        return load_or_create_token(self.home)
 
     # --- the board ----------------------------------------------------------------------------------------------------
 
@@ -180,7 +182,7 @@ class Watch:
 
 async def visit(page, up, route=""):
     """Open the page of `swoosh up` with its token. ``route`` follows the project, such as "/tasks/parser"."""
-    await page.goto(page_url(stored_port(up.home), up.token, f"/{up.project}{route}"))
+    await page.goto(build_page_url(read_stored_port(up.home), up.token, f"/{up.project}{route}"))
 
 
 async def assert_accessible(page):

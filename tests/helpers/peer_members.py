@@ -32,13 +32,13 @@ class Papers:
 
     def __init__(self, directory: Path, cluster_id: str = CLUSTER) -> None:
         self.cluster_id = cluster_id
-        self.authority = certificates.make_authority(cluster_id, **VALIDITY)
+        self.authority = certificates.create_authority(cluster_id, **VALIDITY)
         self.nodes = {node: self.issue(directory / node, PeerName(node, cluster_id)) for node in NODES}
 
     def issue(self, directory: Path, name: PeerName) -> Credentials:
         directory.mkdir(parents=True)
-        pair = certificates.make_node(self.authority, name, **VALIDITY)
-        return certificates.write_node(directory, self.authority.certificate, pair)
+        pair = certificates.issue_node_certificate(self.authority, name, **VALIDITY)
+        return certificates.write_node_certificates(directory, self.authority.certificate, pair)
 
 
 def hello(node: str, **changes: object) -> Hello:
@@ -139,16 +139,16 @@ class Member:
         transport = PeerTransport(
             me=PeerName(node, papers.cluster_id),
             peers=addresses,
-            context=tls.client_context(papers.nodes[node], tls.RAFT_PROTOCOL),
+            context=tls.create_client_context(papers.nodes[node], tls.RAFT_ALPN_PROTOCOL),
             clock=clock or SystemClock(),
             entropy=SeededEntropy(node),
         )
         transport.receiver = transport.guard = notes
         port = PeerPort(
-            context=tls.server_context(papers.nodes[node]),
+            context=tls.create_server_context(papers.nodes[node]),
             cluster_id=papers.cluster_id,
             members=NODES,
-            protocols={tls.RAFT_PROTOCOL: transport.accept, **(protocols or {})},
+            protocols={tls.RAFT_ALPN_PROTOCOL: transport.accept, **(protocols or {})},
         )
         await port.start("127.0.0.1", bind)
         return cls(transport, port, notes)
@@ -178,7 +178,7 @@ class Impostor:
     @classmethod
     async def greeting(cls, port: int, credentials: Credentials, claims: Hello) -> Self:
         """Connect with a member's certificate, and send hello and welcome."""
-        impostor = await cls.dial(port, tls.client_context(credentials, tls.RAFT_PROTOCOL))
+        impostor = await cls.dial(port, tls.create_client_context(credentials, tls.RAFT_ALPN_PROTOCOL))
         impostor.say(wire.encode_hello(claims), wire.encode({"type": "welcome"}))
         return impostor
 

@@ -8,27 +8,29 @@ from typing import Any
 
 from aiohttp import web
 
-from cluster.http.peer_app import peer_app
-from cluster.network.outbound import PeerHttp
+from cluster.http.peer_app import build_peer_app
+from cluster.network.outbound import PeerHttpClient
 from cluster.network.peer_port import PeerPort
 from cluster.security import tls
 from tests.helpers.peer_members import CLUSTER, NODES, Papers
 
 
 @asynccontextmanager
-async def reached(node: Any, papers: Papers, *, at: str = "n2", host: str = "127.0.0.1") -> AsyncIterator[PeerHttp]:
+async def reached(
+    node: Any, papers: Papers, *, at: str = "n2", host: str = "127.0.0.1"
+) -> AsyncIterator[PeerHttpClient]:
     """`node` serves as n2, over mutual TLS; n1 looks for it where it believes `at` to be."""
-    runner = web.AppRunner(peer_app(node), access_log=None)
+    runner = web.AppRunner(build_peer_app(node), access_log=None)
     await runner.setup()
     assert runner.server is not None
     port = PeerPort(
-        context=tls.server_context(papers.nodes["n2"]),
+        context=tls.create_server_context(papers.nodes["n2"]),
         cluster_id=CLUSTER,
         members=NODES,
-        protocols={tls.HTTP_PROTOCOL: runner.server},
+        protocols={tls.HTTP_ALPN_PROTOCOL: runner.server},
     )
     await port.start(host, 0)
-    way = PeerHttp(papers.nodes["n1"], CLUSTER, {at: (host, port.port)})
+    way = PeerHttpClient(papers.nodes["n1"], CLUSTER, {at: (host, port.port)})
     try:
         yield way
     finally:

@@ -4,10 +4,10 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from cluster.agents.policy.plans.model import ItemState, Plan, PlanFormat, PlanItem
-from cluster.agents.policy.plans.sync import Checkout, follow
-from cluster.agents.policy.plans.sync_steps import StepKind
+from cluster.agents.policy.plans.sync import PlanCheckout, decide_plan_sync
+from cluster.agents.policy.plans.sync_steps import SyncStepKind
 from swoosh.outcome import Accepted
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 from tests.helpers.story import Story
 
 COMMIT = "c" * 40
@@ -15,7 +15,7 @@ DONE = ItemState.DONE
 
 
 def item(title, *after, **more):
-    return PlanItem(more.pop("id", task_id(title)), title, after=after, file="PLAN.md", line=1, **more)
+    return PlanItem(more.pop("id", derive_task_id(title)), title, after=after, file="PLAN.md", line=1, **more)
 
 
 def plan_of(items, name="PLAN.md"):
@@ -37,11 +37,11 @@ class Desk:
         return {name: task.state for name, task in self.tasks.items() if name != "foreign"}
 
     def decide(self, *items, file="PLAN.md", unconfirmed=()):
-        return follow([plan_of(items, file)], self.tasks, Checkout(self.name, self.before, unconfirmed))
+        return decide_plan_sync([plan_of(items, file)], self.tasks, PlanCheckout(self.name, self.before, unconfirmed))
 
     def take(self, step):
         outcome = self.story.solo.propose(
-            "TASKS_ADDED" if step.kind is StepKind.ADD else "TASKS_REVISED", {"tasks": step.tasks}, signer="op"
+            "TASKS_ADDED" if step.kind is SyncStepKind.ADD else "TASKS_REVISED", {"tasks": step.tasks}, signer="op"
         )
         assert isinstance(outcome, Accepted), outcome
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from cluster.chaos.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH_COMMAND
 from tests.helpers.page import SECONDS
 
 
@@ -18,7 +18,7 @@ class Terminal:
         self._own, theirs = pty.openpty()
         streams = {"stdin": theirs, "stdout": theirs, "stderr": theirs}
         variables = {**os.environ, **up.variables, "COLUMNS": "200"}
-        self._program = subprocess.Popen([*SWOOSH, *words], cwd=up.top, env=variables, **streams)
+        self._program = subprocess.Popen([*SWOOSH_COMMAND, *words], cwd=up.top, env=variables, **streams)
         os.close(theirs)
         self.screen, self._read = "", 0
 

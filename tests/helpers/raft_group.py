@@ -306,8 +306,8 @@ class Hosts(Observer, Generic[H]):
         self.loop = VirtualLoop()
         self.loop.set_exception_handler(self._on_exception)
         self.loop.set_task_factory(owned_task)
-        exits.set_stop(stop_current)
-        exits.set_restart(restart_current)
+        exits.set_stop_handler(stop_current)
+        exits.set_restart_handler(restart_current)
         self.names = [f"n{number}" for number in range(nodes)]
         self.network = Network(self.names, self.loop, self.chance, latency, idle_seconds=NEVER_SECONDS)
         self.network.on_delivery = self._on_delivery
@@ -334,8 +334,8 @@ class Hosts(Observer, Generic[H]):
         for host in self.hosts.values():
             host.kill()
         self.wait(asyncio.sleep(0.0))
-        exits.set_stop(None)
-        exits.set_restart(None)
+        exits.set_stop_handler(None)
+        exits.set_restart_handler(None)
         self.loop.close()
 
     # --- time ---------------------------------------------------------------------------------------------------------

@@ -18,8 +18,8 @@ from cluster.agents.following.driver import NOT_FOLLOWED_WARNINGS
 from cluster.agents.home import find_home
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.taker import TakeOptions
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import sure
@@ -102,7 +102,7 @@ class RandomHistory:
         else:
             raise Violated(Guarantee.FOLLOWS, f"answers are of no use: {await self.story.needs()}")
         await self._swoosh_take(everything=True)
-        if (taken := self._tip("main").lines) != (offered := self._tip(TARGET).lines):
+        if (taken := self._tip("main").lines) != (offered := self._tip(DEFAULT_TARGET_BRANCH).lines):
             raise Violated(Guarantee.APPLIED_ONCE, f"`swoosh take` adds {taken - offered}, and lacks {offered - taken}")
 
     # --- agents and mergers -------------------------------------------------------------------------------------------
@@ -113,8 +113,8 @@ class RandomHistory:
         if not again:
             sure(await self.story.board("alice").add([{"id": name, "title": f"Write {name}"}]))
         sure(await self.story.board("alice").claim(name, agent="ada", seconds=3_000))
-        self._attempts[name] = self._git("rev-parse", TARGET)
-        self._git("update-ref", f"refs/swoosh/bases/{name}", TARGET)
+        self._attempts[name] = self._git("rev-parse", DEFAULT_TARGET_BRANCH)
+        self._git("update-ref", f"refs/swoosh/bases/{name}", DEFAULT_TARGET_BRANCH)
         return name
 
     async def _work(self) -> None:
@@ -154,9 +154,13 @@ class RandomHistory:
         await self._restart()
 
     async def _catch_up(self) -> None:
-        before = self._tip(TARGET) if self._git("branch", "--list", TARGET) else self._expected.base
+        before = (
+            self._tip(DEFAULT_TARGET_BRANCH)
+            if self._git("branch", "--list", DEFAULT_TARGET_BRANCH)
+            else self._expected.base
+        )
         await self._merger.catch_up()
-        after = self._tip(TARGET)
+        after = self._tip(DEFAULT_TARGET_BRANCH)
         if back := self._expected.returned(before, after) & self._left:
             raise Violated(Guarantee.STAYS_REMOVED, f"the target has got back the removed commits {back}")
         self._left |= before.commits - after.commits
@@ -168,12 +172,12 @@ class RandomHistory:
         assert needs.keys() <= {*NOT_FOLLOWED_WARNINGS}, needs
         if needs:
             if self._chance.random() < answers:
-                await self._answer(is_question=Problem.BASE_REWRITTEN not in needs)
+                await self._answer(is_question=MergerProblem.BASE_REWRITTEN not in needs)
             return True
         states = await self.story.states()
         assert "ACCEPTED" not in states.values(), states
         merged = {name: self._written[name] for name, state in states.items() if state == "MERGED"}
-        for fault in self._expected.faults(self._tip(TARGET), merged):
+        for fault in self._expected.faults(self._tip(DEFAULT_TARGET_BRANCH), merged):
             raise Violated(*fault)
         self._expected.on_followed(self._expected.base)
         return False
@@ -192,7 +196,7 @@ class RandomHistory:
 
     async def _as_user(self, step: str) -> None:
         """As the manual says, only `swoosh take` takes from a target that has not followed a rewrite yet."""
-        if step in TAKING and step != "swoosh_take" and self._expected.is_outdated(self._tip(TARGET)):
+        if step in TAKING and step != "swoosh_take" and self._expected.is_outdated(self._tip(DEFAULT_TARGET_BRANCH)):
             return
         await getattr(self, f"_{step}")()
         new = self._tip("main")
@@ -211,10 +215,12 @@ class RandomHistory:
             self.story.atlas.commit({})
 
     async def _merge(self) -> None:
-        self._or_abort("merge", "--no-edit", TARGET)
+        self._or_abort("merge", "--no-edit", DEFAULT_TARGET_BRANCH)
 
     async def _squash(self, *, edits: bool = False) -> None:
-        if self._or_abort("merge", "--squash", TARGET) and (paths := self._git("diff", "--cached", "--name-only")):
+        if self._or_abort("merge", "--squash", DEFAULT_TARGET_BRANCH) and (
+            paths := self._git("diff", "--cached", "--name-only")
+        ):
             if edits and (name := self._edit(paths.split())):
                 self._expected.on_left_out({each for each in self._written[name] if each.path == name})
             self._git("commit", "-qa", "--allow-empty", self._chance.choice(["--no-edit", "-mTake the work"]))
@@ -275,7 +281,12 @@ class RandomHistory:
     def _on_offer(self) -> list[str]:
         """The agents' commits with work that the user has never had."""
         commits = self._git(
-            "rev-list", "--reverse", "--topo-order", "--no-merges", "--author=ada@swoosh", f"main..{TARGET}"
+            "rev-list",
+            "--reverse",
+            "--topo-order",
+            "--no-merges",
+            "--author=ada@swoosh",
+            f"main..{DEFAULT_TARGET_BRANCH}",
         )
         return [each for each in commits.split() if self._had.isdisjoint(self._lines(each) - self._lines(f"{each}^"))]
 

@@ -13,9 +13,9 @@ from typing import Any, Literal
 from urllib.parse import unquote, urlsplit
 
 from chaos.simulation.outside_systems import Assets, Ledger
-from cluster.network.outbound import Call, OutboundRules, Reply, Unreachable
-from cluster.runtime.clock import Clock, done_by
-from cluster.worker.receiver import Answer, Receiver
+from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
+from cluster.runtime.clock import Clock, wait_until_deadline
+from cluster.worker.receiver import EffectReceiver, ReceiverResponse
 
 URL = "http://receiver:9300"
 ADDRESS = "receiver:9300"
@@ -41,14 +41,14 @@ class Site:
 
     def __init__(self, units: int = 100) -> None:
         self.ledger, self.ground, self.units = Ledger(), Ground(), units
-        self.receiver: Receiver | None = None
+        self.receiver: EffectReceiver | None = None
         self.calls: list[tuple[dict[str, Any], int]] = []
         """Every request for an effect that arrived, and the status it was answered with."""
         self.start()
 
     def start(self) -> None:
         """Start the receiver again from its ledger."""
-        self.receiver = Receiver(self.ledger, self.ground, self.units)
+        self.receiver = EffectReceiver(self.ledger, self.ground, self.units)
 
     def kill(self) -> None:
         """End the process and keep its disk."""
@@ -59,7 +59,7 @@ class Site:
         lines = map(json.loads, self.ledger)
         return [(line["project"], line["asset"], line["action"]) for line in lines]
 
-    def answer(self, call: Call) -> Answer | None:
+    def answer(self, call: OutboundCall) -> ReceiverResponse | None:
         """The receiver's answer; None if it does not run, or dies first."""
         if self.receiver is None:
             return None
@@ -69,13 +69,13 @@ class Site:
             self.kill()
             return None
 
-    def _answer(self, receiver: Receiver, call: Call) -> Answer:
+    def _answer(self, receiver: EffectReceiver, call: OutboundCall) -> ReceiverResponse:
         path = urlsplit(call.url).path
         if path == "/capacity":
-            return receiver.capacity()
+            return receiver.report_capacity()
         if path.startswith("/health/"):
-            return receiver.health(unquote(path.removeprefix("/health/")))
-        answer = receiver.effect(call.body or b"")
+            return receiver.report_health(unquote(path.removeprefix("/health/")))
+        answer = receiver.handle_effect_request(call.body or b"")
         self.calls.append((json.loads(call.body or b"{}"), answer.status))
         return answer
 
@@ -88,27 +88,27 @@ class Way:
     ) -> None:
         """``later(seconds, callback)`` is a timer of the world's, which no node takes with it when it dies."""
         self._site, self._rules, self._clock, self._later = site, rules, clock, later
-        self.delay: Callable[[Call], float] = lambda call: 0.005
+        self.delay: Callable[[OutboundCall], float] = lambda call: 0.005
         """Seconds that a call takes to arrive, and its answer to return."""
         self.open = True
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
         self._rules.permit(system, url, project)
 
-    async def request(self, call: Call) -> Reply:
+    async def request(self, call: OutboundCall) -> Reply:
         self.permit(call.system, call.url, call.project)
-        breaker = self._rules.breaker(call.system, call.url)
+        breaker = self._rules.get_breaker(call.system, call.url)
         reply: asyncio.Future[Reply] = asyncio.get_running_loop().create_future()
         delay = self.delay(call)
         if self.open:
             self._later(delay, lambda: self._arrive(call, delay, reply))
-        if not await done_by(self._clock, self._clock.monotonic() + call.timeout, reply):
-            breaker.failed()
-            raise Unreachable(f"{call.system} at {ADDRESS}: no answer within {call.timeout:g} s")
-        breaker.succeeded()
+        if not await wait_until_deadline(self._clock, self._clock.monotonic() + call.timeout, reply):
+            breaker.record_failure()
+            raise UnreachableError(f"{call.system} at {ADDRESS}: no answer within {call.timeout:g} s")
+        breaker.record_success()
         return reply.result()
 
-    def _arrive(self, call: Call, delay: float, reply: asyncio.Future[Reply]) -> None:
+    def _arrive(self, call: OutboundCall, delay: float, reply: asyncio.Future[Reply]) -> None:
         answer = self._site.answer(call)
         if answer is not None:
             found = Reply(answer.status, {}, json.dumps(answer.document).encode())

@@ -6,7 +6,7 @@ The tests of the real agents and those of their recordings have the same expecta
 import json
 from pathlib import Path
 
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause, Usage
 from tests.helpers.model import CACHED_TOKENS, INPUT_TOKENS, OUTPUT_TOKENS
 
@@ -71,4 +71,4 @@ def read(name, case):
     """How the run ended, when it began and ended, and its output."""
     first, _, output = (FOLDER / name / f"{case}.txt").read_text().partition("\n")
     about = json.loads(first)
-    return Exit(Stop.EXITED, about["exit"], 1.0), about["began_ms"], about["ended_ms"], output
+    return CommandExit(CommandEndCause.EXITED, about["exit"], 1.0), about["began_ms"], about["ended_ms"], output

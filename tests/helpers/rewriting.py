@@ -7,8 +7,8 @@ import pytest
 from cluster.agents.following.rebuild_request import request_rebuild
 from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.problems import HEADINGS, full_text
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.problems import HEADINGS_BY_PROBLEM, format_full_warning
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.untaken import list_untaken_work
 from swoosh.state import RebuildChoice
 from tests.helpers.merging import Story
@@ -19,12 +19,12 @@ class Rewriting(Story):
         """Let each task be done on the target as it is then, and merged."""
         await self.merge()
         for name, files in tasks.items():
-            await self.work(name, files, after=TARGET)
+            await self.work(name, files, after=DEFAULT_TARGET_BRANCH)
             await self.merge()
 
     def squash(self, edits=None) -> str:
         """Take the target's work as one commit, whose message says nothing about it."""
-        self.atlas.git("merge", "--quiet", "--squash", TARGET)
+        self.atlas.git("merge", "--quiet", "--squash", DEFAULT_TARGET_BRANCH)
         return self.atlas.commit(edits or {})
 
     def drop(self, commit: str) -> None:
@@ -40,17 +40,21 @@ class Rewriting(Story):
         git("reflog", "expire", "--expire=now", "--all")
         git("gc", "--quiet", "--prune=now")
 
-    def files(self, branch: str = TARGET) -> set[str]:
+    def files(self, branch: str = DEFAULT_TARGET_BRANCH) -> set[str]:
         return set(self.atlas.git("ls-tree", "--name-only", branch).split()) - {"readme", "check"}
 
-    def ever_had(self, path: str, revisions: str = TARGET) -> bool:
+    def ever_had(self, path: str, revisions: str = DEFAULT_TARGET_BRANCH) -> bool:
         return bool(self.atlas.git("log", "--full-history", "--format=%h", revisions, "--", path))
 
     def follows(self) -> bool:
-        return not self.atlas.git("rev-list", f"{TARGET}..main")
+        return not self.atlas.git("rev-list", f"{DEFAULT_TARGET_BRANCH}..main")
 
     async def needs(self) -> dict[str, str]:
-        return {each.code: full_text(each) for each in (await self.queue()).warnings or () if each.code in HEADINGS}
+        return {
+            each.code: format_full_warning(each)
+            for each in (await self.queue()).warnings or ()
+            if each.code in HEADINGS_BY_PROBLEM
+        }
 
     async def untaken(self) -> list[str]:
         board, queue = await self.board().read_with_queue()
@@ -72,5 +76,5 @@ async def story(tmp_path, monkeypatch):
     return story
 
 
-def has_receipt(story, commit=TARGET):
+def has_receipt(story, commit=DEFAULT_TARGET_BRANCH):
     return "Swoosh-Receipt" in story.atlas.git("log", "-1", "--format=%B", commit)

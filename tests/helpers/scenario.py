@@ -148,7 +148,7 @@ class Scenario:
     def _keys(self, line: Line) -> str:
         for name in line.words:
             self._solo.keys[name] = key_of(name)
-            self._solo.principals[name] = principal.name_of(key_of(name).public_key().public_bytes_raw())
+            self._solo.principals[name] = principal.format_principal(key_of(name).public_key().public_bytes_raw())
             self._solo.names[self._solo.principals[name]] = name
         return ""
 
@@ -188,15 +188,18 @@ class Scenario:
         return self._solo.document(transition, inputs, **how)
 
     def _ballots(self, transition: str, options: dict[str, str], inputs: dict[str, Any]) -> dict[str, Any]:
-        row = self._chart.project.resolve(transition)
-        motions = {"COUNCIL_MEMBER_EJECTED": f"eject:{inputs.get('role')}", "COUNCIL_REELECTION_CALLED": quorum.REELECT}
-        motion = motions.get(row.name if row else "", quorum.APPROVE)
+        row = self._chart.project.find_transition(transition)
+        motions = {
+            "COUNCIL_MEMBER_EJECTED": f"eject:{inputs.get('role')}",
+            "COUNCIL_REELECTION_CALLED": quorum.REELECT_MOTION,
+        }
+        motion = motions.get(row.name if row else "", quorum.APPROVE_MOTION)
         claimed = {name: inputs[name] for name in ("election", "member_set_hash") if name in inputs}
         ballots = self._solo.ballots([name for name in options.get("votes", "").split(",") if name], motion, **claimed)
         for name in [name for name in options.get("forged", "").split(",") if name]:
             signature = signing.sign(self._solo.keys["dave"], b"something else")
             ballots["votes"].append({"voter": self._solo.principals[name], "vote": motion, "signature": signature})
-        needs_threshold = motion == quorum.APPROVE
+        needs_threshold = motion == quorum.APPROVE_MOTION
         return ballots | ({"threshold": self._solo.regions().council.threshold} if needs_threshold else {})
 
     def _batch(self, line: Line, members: list[Line]) -> str:
@@ -246,7 +249,7 @@ class Scenario:
                 case Accepted() if len(outcomes) > 1:
                     printed.append(f"accepted {outcome.transition}  seq {outcome.seq}")
                 case Accepted():
-                    before = projects.get(outcome.project) or state.absent(outcome.project)
+                    before = projects.get(outcome.project) or state.build_absent_project(outcome.project)
                     after = self._solo.machine.project(outcome.project) or before
                     printed.append(f"accepted {outcome.transition}  {self._moved(before.regions, after.regions)}")
                 case Refused():
@@ -258,7 +261,7 @@ class Scenario:
     @staticmethod
     def _moved(before: Any, after: Any) -> str:
         moves, epochs = [], []
-        for region, served in state.SERVED[type(after)].items():
+        for region, served in state.SERVED_REGION_NAMES[type(after)].items():
             if after.epoch.get(served, 0) != before.epoch.get(served, 0):
                 source, target = getattr(before, region).phase, getattr(after, region).phase
                 moves.append(f"{region} {source}" + (f" -> {target}" if source != target else ""))
@@ -312,7 +315,11 @@ class Scenario:
 
     def _looked_up(self, path: str) -> Any:
         region, *rest = path.split(".")
-        name = "@cluster" if region in set(state.SERVED[state.ClusterRegions].values()) - {"Epoch", "HLCLast"} else None
+        name = (
+            "@cluster"
+            if region in set(state.SERVED_REGION_NAMES[state.ClusterRegions].values()) - {"Epoch", "HLCLast"}
+            else None
+        )
         project = self._solo.machine.project(name or self._solo.project)
         regions = project.regions if project else self._solo.regions()
         value: Any = msgspec.to_builtins(regions, enc_hook=dict)[region]

@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.client import Client, Key, Policy
-from swoosh.client.transport import Lost, NotSent, Reply
+from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 
 CLUSTER_ID = "swoosh-" + "0" * 32
 KEY = Key.from_seed(bytes(range(32)))
@@ -53,7 +53,7 @@ class Asked:
         return found
 
 
-Answer = Reply | Exception | Callable[[Asked], Reply]
+Answer = HttpReply | Exception | Callable[[Asked], HttpReply]
 
 
 @dataclass
@@ -72,7 +72,7 @@ class Script:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         asked = Asked(method, url, headers, body)
         self.asked.append(asked)
         if method == "GET":
@@ -80,7 +80,7 @@ class Script:
         answer = self.answers[min(len(self.posts), len(self.answers)) - 1]
         if isinstance(answer, Exception):
             raise answer
-        return answer if isinstance(answer, Reply) else answer(asked)
+        return answer if isinstance(answer, HttpReply) else answer(asked)
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
         self.asked.append(Asked("GET", url, headers, None))
@@ -93,7 +93,7 @@ class Script:
     async def close(self) -> None:
         pass
 
-    def _state(self, asked: Asked) -> Reply:
+    def _state(self, asked: Asked) -> HttpReply:
         if "/health" in asked.url:
             return reply(200, cluster_id=self.cluster_id)
         return reply(
@@ -108,12 +108,12 @@ class Script:
         )
 
 
-def reply(status: int, /, **members: Any) -> Reply:
+def reply(status: int, /, **members: Any) -> HttpReply:
     """A node's JSON answer."""
-    return Reply(status, {"content-type": "application/json", "retry-after": "3"}, json.dumps(members).encode())
+    return HttpReply(status, {"content-type": "application/json", "retry-after": "3"}, json.dumps(members).encode())
 
 
-def accepted(asked: Asked | None = None, *, duplicate: bool = False, **members: Any) -> Reply:
+def accepted(asked: Asked | None = None, *, duplicate: bool = False, **members: Any) -> HttpReply:
     """The proposal was applied."""
     key = asked.document.get("idem_key", "") if asked is not None else ""
     body = {
@@ -131,13 +131,13 @@ def accepted(asked: Asked | None = None, *, duplicate: bool = False, **members: 
     return reply(200, **{**body, **members})
 
 
-def refused(code: str, status: int = 400, **members: Any) -> Reply:
+def refused(code: str, status: int = 400, **members: Any) -> HttpReply:
     """The proposal was refused."""
     body = {"success": False, "code": code, "reasons": [f"because {code}"], "state_hash": LATER, "hlc_last": HLC_LAST}
     return reply(status, **{**body, **members})
 
 
-def unavailable(code: str, *, admitted: bool) -> Reply:
+def unavailable(code: str, *, admitted: bool) -> HttpReply:
     """The answer of a cluster that could not decide."""
     return refused(code, 503, admitted=admitted, error=code)
 
@@ -148,32 +148,32 @@ class Network(Generic[R]):
     STEPS = ("answer", "answer", "lose request", "lose answer", "delay", "not sent", "no leader", "unknown")
     EVENTS = ("nothing", "nothing", "guard turns", "straggler arrives")
 
-    def __init__(self, judge: Callable[[R], Reply], steps: list[str], events: list[str]) -> None:
+    def __init__(self, judge: Callable[[R], HttpReply], steps: list[str], events: list[str]) -> None:
         self.judge, self.steps, self.events = judge, steps, events
         self.guard_open = True
         self.stragglers: list[R] = []
 
-    def carry(self, request: R) -> Reply:
+    def carry(self, request: R) -> HttpReply:
         """What becomes of a request."""
         match self.steps.pop(0) if self.steps else "answer":
             case "not sent":
-                raise NotSent("refused")
+                raise RequestNotSent("refused")
             case "no leader":
                 return unavailable("NO_LEADER", admitted=False)
             case "lose request":
-                raise Lost("cut")
+                raise ResponseLost("cut")
             case "lose answer":
                 self.judge(request)
-                raise Lost("cut")
+                raise ResponseLost("cut")
             case "delay":
                 self.stragglers.append(request)
-                raise Lost("timeout")
+                raise ResponseLost("timeout")
             case "unknown":
                 self.stragglers.append(request)
                 return unavailable("OUTCOME_UNKNOWN", admitted=True)
             case "bad gateway":
                 self.stragglers.append(request)
-                return Reply(502, {}, b"<html>")
+                return HttpReply(502, {}, b"<html>")
             case "late":
                 return refused("HLC_REGRESSION")
             case _:

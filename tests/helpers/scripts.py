@@ -6,21 +6,21 @@ import os
 from contextlib import asynccontextmanager
 
 from cluster.agents import names
-from cluster.agents.adapters.plain import Plain
+from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.runner.launcher import ProcessLauncher
-from cluster.agents.runner.pool import Options, Pool
+from cluster.agents.runner.pool import LocalAgentPool, PoolOptions
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.worker import Worker
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client.client import Event
 from swoosh.state import TaskRules
 from tests.helpers import merging
@@ -55,20 +55,22 @@ class Story(merging.Story):
         """``script`` is for the shell, or else it is a launcher."""
         home, clock, launcher = await find_home(self.where), _BoardsDate(self.world), script
         if isinstance(script, str):
-            adapter = Plain(("sh", "-c", script, "sh", *more))
+            adapter = PlainCommandAdapter(("sh", "-c", script, "sh", *more))
             launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
-        workspaces, chosen = Workspaces(home, SystemClock(), SandboxMode.OFF), Options(**options)
+        workspaces, chosen = WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), PoolOptions(**options)
         examiner = Examiner(GitEvidenceChecker(workspaces, chosen.check_seconds), chosen.evidence)
         reports = (self.said.append, self.statuses.append)
-        pool = Pool(launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner)
+        pool = LocalAgentPool(
+            launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner
+        )
         name = names.reserve_name(home.folder / "agents", signer)
         client = sdk(self.world, signer, SystemEntropy())
         client.watch = self._watch
-        listening = asyncio.ensure_future(pool.shared.listen(client, PROJECT, clock))
+        listening = asyncio.ensure_future(pool.shared.relay_board_changes(client, PROJECT, clock))
         try:
             yield kind(AgentIdentity(signer, signer, lock=name.lock), client, PROJECT, pool)
         finally:
-            await end_all([listening])
+            await cancel_and_wait([listening])
             os.close(name.lock)
 
     async def _watch(self, project):
@@ -96,7 +98,7 @@ class Story(merging.Story):
             try:
                 yield running
             finally:
-                await end_all([running])
+                await cancel_and_wait([running])
 
     async def task(self, name):
         return (await self.tasks())[name]

@@ -24,7 +24,7 @@ from swoosh import canonical, genesis
 from swoosh.chart import Chart
 from swoosh.genesis import Genesis
 from swoosh.machine import Applied, Machine, MemorySource
-from swoosh.proposal import PREVIOUS
+from swoosh.proposal import PREVIOUS_STATE_REF
 
 NODE = "n1"
 NO_OP, REGULAR = b"\x01", b"\x00"
@@ -62,7 +62,9 @@ def history() -> History:
     drive(solo, lambda regions: len(regions.execution.submissions) == 1)
     solo.propose("SETTING_SET", {"name": "approval_threshold", "value": 2})
     chained = [solo.document("PROJECT_CREATED", {"brief": "b"}, project="gemini", signer="pam")]
-    chained.append(solo.document("PROJECT_CREATED", {"brief": "c"}, project="gemini", signer="pam", head=PREVIOUS))
+    chained.append(
+        solo.document("PROJECT_CREATED", {"brief": "c"}, project="gemini", signer="pam", head=PREVIOUS_STATE_REF)
+    )
     solo.apply(solo.batch(chained, "pam"))
     assert "gemini" in solo.machine.project_ids(), "the batch was refused"
     members = list(solo.genesis.nodes)
@@ -93,7 +95,7 @@ def _applied(solo: Solo, entries: list[tuple[int, int, bytes | None]]) -> Histor
 def create(kv: KeyValue) -> Store:
     """A new store for the history's cluster, at its genesis."""
     told = history()
-    rows = genesis.initial_rows(told.genesis, told.chart)
+    rows = genesis.build_initial_rows(told.genesis, told.chart)
     return Store.create(kv, rows, ORIGIN, {"genesis": genesis.encode(told.genesis)})
 
 

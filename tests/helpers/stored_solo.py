@@ -21,7 +21,7 @@ class StoredSolo(Solo):
     def __init__(self, kv=None, **options):
         super().__init__(the_chart(), **options)
         self.kv = MemoryKeyValue() if kv is None else kv
-        rows, meta = genesis.initial_rows(self.genesis, self.chart), {"genesis": genesis.encode(self.genesis)}
+        rows, meta = genesis.build_initial_rows(self.genesis, self.chart), {"genesis": genesis.encode(self.genesis)}
         self.store = Store.create(self.kv, rows, ORIGIN, meta)
         self.stored = Machine(self.chart, self.machine.cluster_id, self.store)
         self.store.commit(self.stored.apply(1, 0, None))

@@ -11,12 +11,12 @@ from aiohttp import web
 from click.testing import CliRunner, Result
 
 from cluster.cli import main
-from cluster.http.app import public_app
-from cluster.http.listener import Listener
-from cluster.http.request import Limits
+from cluster.http.app import build_public_app
+from cluster.http.listener import HttpListener
+from cluster.http.request import ListenerLimits
 from cluster.security.caller_certificate import CallerCertificate
 from cluster.telemetry.metrics import Metrics
-from cluster.telemetry.traces import Traces
+from cluster.telemetry.traces import TransitionTracer
 from tests.helpers.desk import CHART, Desk
 
 
@@ -33,16 +33,16 @@ async def typed(*words: object, **settings: Any) -> Result:
 @asynccontextmanager
 async def port_of(
     desk: Desk,
-    limits: Limits | None = None,
+    limits: ListenerLimits | None = None,
     routes: Iterable[web.RouteDef] = (),
-    traces: Traces | None = None,
+    traces: TransitionTracer | None = None,
     certificate: CallerCertificate | None = None,
-) -> AsyncIterator[Listener]:
+) -> AsyncIterator[HttpListener]:
     """The public port of a node that is only a desk, with extra routes if a test needs them."""
-    limits = limits or Limits()
-    app = public_app(desk, Metrics(CHART), limits, traces=traces)  # type: ignore[arg-type]
+    limits = limits or ListenerLimits()
+    app = build_public_app(desk, Metrics(CHART), limits, traces=traces)  # type: ignore[arg-type]
     app.router.add_routes(routes)
-    listener = Listener(app, desk.clock, limits)
+    listener = HttpListener(app, desk.clock, limits)
     await listener.start("127.0.0.1", 0, certificate)
     try:
         yield listener

@@ -22,14 +22,14 @@ from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.merger import Merger
-from cluster.agents.policy.commits.delivery_trailer import trailer_in
-from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
+from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.runner import prompts
 from cluster.config import packaged_chart
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, Board, Client, Key
 from swoosh.client.tasks import Report
-from swoosh.client.transport import SystemEntropy
+from swoosh.client.transport import SystemClientEntropy
 from swoosh.state import Delivery, MergeQueue, TaskRules
 from tests.helpers.charts import released_chart
 from tests.helpers.forge_servers.github import GitHubServer
@@ -45,7 +45,7 @@ def on_virtual_time(story, **options):
         try:
             await story(team)
         finally:
-            await end_all([each.task for each in team.helpers])
+            await cancel_and_wait([each.task for each in team.helpers])
         for each in team.helpers:
             assert each.task.cancelled(), each.task.exception()
 
@@ -91,7 +91,7 @@ class _Board(Board):
                     return await super().request(method, *more, **how)
 
         key = Key(world.solo.keys[signer])
-        client = Client(["http://solo"], key=key, clock=world, entropy=SystemEntropy(), transport=Wire(world))
+        client = Client(["http://solo"], key=key, clock=world, entropy=SystemClientEntropy(), transport=Wire(world))
         super().__init__(client, PROJECT)
         self._world = world
 
@@ -149,7 +149,7 @@ class Helper:
         await self._interfere(self)
 
     async def stop(self):
-        await end_all([self.task])
+        await cancel_and_wait([self.task])
 
 
 async def _nothing(_):
@@ -198,7 +198,7 @@ class VirtualTeam:
 
     def warnings(self):
         """The recorded codes, except that nobody has certified the keys of this cluster."""
-        return [each.code for each in self.queue.warnings or () if each.code != Problem.KEYS_UNCERTIFIED]
+        return [each.code for each in self.queue.warnings or () if each.code != MergerProblem.KEYS_UNCERTIFIED]
 
     def requests(self, name):
         return [each for each in self.forge.pulls() if each.branch == task_branch(name) and not each.is_from_fork]
@@ -224,11 +224,11 @@ class VirtualTeam:
         """As the runner does, for a claimed task. Returns whether the board has taken the submission."""
         board, objects = await self.worker.read(), self.objects
         task, base = board.tasks[name], base or self.branches["main"]
-        self.prompts.append(prompts.work(name, board, None, ShellAccess.ANY).text)
+        self.prompts.append(prompts.build_worker_prompt(name, board, None, ShellAccess.ANY).text)
         is_rework = task.pull_request and task.pull_request.state != "merged"
         head = self.branches.get(task_branch(name), base) if is_rework else base
         commits = [objects.commits[each] for each in objects.history(head) - objects.history(base)]
-        pushed = any(each.author == PERSON and not trailer_in(each.message) for each in commits)
+        pushed = any(each.author == PERSON and not parse_delivery_trailer(each.message) for each in commits)
         below = {**objects.files(head), **objects.files(base)} if pushed else objects.files(base)
         files = {**below, **(files or {name: f"attempt {task.claims}\n"})}
         commit = objects.commit(files, [head, base] if pushed else [base], "claude", name, dated=True)

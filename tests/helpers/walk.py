@@ -92,7 +92,7 @@ def _eject(at: At) -> Move:
 def _reelect(at: At) -> Move:
     if at.rng.random() < 0.5:
         return Move("COUNCIL_REELECTION_CALLED", {"reason": "anew"}, signer="op")
-    return Move("COUNCIL_REELECTION_CALLED", at.solo.ballots(ELECTORS[:2], quorum.REELECT) | {"reason": "anew"})
+    return Move("COUNCIL_REELECTION_CALLED", at.solo.ballots(ELECTORS[:2], quorum.REELECT_MOTION) | {"reason": "anew"})
 
 
 def _saga_step(name: str) -> Callable[[At], Move]:
@@ -288,7 +288,7 @@ def _answer_request(at: At) -> Move:
 
 def _check(at: At) -> Move:
     rules = at.r.tasks.rules
-    accepted = [{"task": name, "commit": "1" * 40} for name, task in at.r.tasks.unfinished() if task.commit]
+    accepted = [{"task": name, "commit": "1" * 40} for name, task in at.r.tasks.iter_unfinished_tasks() if task.commit]
     result = {"tree": "3" * 40, "outcome": at.rng.choice(["passed", "failed"]), "submissions": accepted}
     return Move("CHECK_FINISHED", {"purpose": "batch", "command": rules.check, "setup": rules.setup or "", **result})
 
@@ -337,7 +337,7 @@ def _on_pull_request(name: str, **more: Any) -> Callable[[At], Move]:
     """A move about an open pull request. If there is none, the move that leads there."""
 
     def make(at: At) -> Move:
-        for task, held in at.r.tasks.unfinished():
+        for task, held in at.r.tasks.iter_unfinished_tasks():
             if pull := held.open_pull_request:
                 return Move(name, {"task": task, "number": pull.number, **more}, signer="op")
         return _deliver(at)
@@ -494,7 +494,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
 
 def taken(solo: Solo, move: Move) -> Edge | None:
     """The edge the move took, or None when it was refused."""
-    row = the_chart().project.resolve(move.transition)
+    row = the_chart().project.find_transition(move.transition)
     assert row is not None
     for said in move.facts:
         solo.fact(*said)
@@ -518,7 +518,7 @@ def walk(at: At) -> Iterator[Edge]:
             chosen = min(fitting, key=lambda edge: (attempts[edge], at.rng.random()))
             attempts[chosen] += 1
             move = random_move(at, edges[chosen])
-        row = at.solo.chart.project.resolve(move.transition)
+        row = at.solo.chart.project.find_transition(move.transition)
         if row is not None and row.window and at.rng.random() < 0.9:
             await_window(at.solo, row.window)
         edge = taken(at.solo, move)

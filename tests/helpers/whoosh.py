@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from cluster.from_whoosh import simulated
-from cluster.from_whoosh.simulated_records import Event, Records
+from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
 from cluster.runtime.clock import SystemClock
 from tests.helpers.web import served
 
@@ -45,7 +45,7 @@ class Whoosh:
     def __init__(self) -> None:
         self.url = ""
         self.heard: list[Heard] = []
-        self.records = Records(":memory:", ())
+        self.records = WhooshDatabase(":memory:", ())
         self.faults: list[Fault] = []
         """Each is met by one request, before anything else, and may answer it in its place."""
 
@@ -54,12 +54,12 @@ class Whoosh:
 
     @property
     def agents(self) -> dict[str, dict[str, Any]]:
-        return {row["id"]: json.loads(row["said"]) for row in self.records.rows("SELECT * FROM agents")}
+        return {row["id"]: json.loads(row["said"]) for row in self.records.query_rows("SELECT * FROM agents")}
 
     @property
     def claims(self) -> dict[str, str]:
         """{role: agent}."""
-        return {row["role"]: row["agent"] for row in self.records.rows("SELECT * FROM claims")}
+        return {row["role"]: row["agent"] for row in self.records.query_rows("SELECT * FROM claims")}
 
     @property
     def tasks(self) -> dict[str, dict[str, Any]]:
@@ -86,7 +86,7 @@ class Whoosh:
             self.change("ingest", number=number)
 
     def change(self, kind: str, **said: Any) -> None:
-        self.records.apply(Event(kind, "atlas", said), 0)
+        self.records.apply_request(WhooshWriteRequest(kind, "atlas", said), 0)
 
     @web.middleware
     async def hear(self, request: web.Request, handler: Any) -> web.StreamResponse:
@@ -131,7 +131,9 @@ async def is_well(_: web.Request) -> None:
 async def whoosh() -> AsyncIterator[Whoosh]:
     """One that is served."""
     made, clock = Whoosh(), Still()
-    app = simulated.application(simulated.Whoosh(made.records, simulated.Behaviour(), clock), clock)
+    app = simulated.build_whoosh_app(
+        simulated.SimulatedWhoosh(made.records, simulated.WhooshFaultSettings(), clock), clock
+    )
     app.middlewares.append(made.hear)
     async with served(app) as made.url:
         yield made

@@ -17,15 +17,15 @@ import msgspec
 
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
-from cluster.agents.policy.views.slices import at_once
+from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.http import board, responses
-from cluster.http.windows import outlook
+from cluster.http.windows import describe_open_windows
 from cluster.node.boards import BoardVersions, IndexedBoards
 from cluster.runtime.clock import SystemClock
-from cluster.worker.common import Decider, Done, work
+from cluster.worker.common import StepDecider, WorkerDone, run_worker_loop
 from swoosh import state
 from swoosh.client import Client, Key, State
-from swoosh.client.transport import Entropy, Reply
+from swoosh.client.transport import ClientEntropy, HttpReply
 from swoosh.council_description import describe_council
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Code, Refused
@@ -65,11 +65,11 @@ class World(SystemClock):
         self._beats = cycle(BEATS)
         self._slept = 0.0
 
-    async def run(self, signer: str, decider: Callable[[Client], Decider]) -> Done:
+    async def run(self, signer: str, decider: Callable[[Client], StepDecider]) -> WorkerDone:
         """Run a worker until it ends or is killed."""
         async with sdk(self, signer) as client:
             it = decider(client)
-            return await work(client, PROJECT, it, clock=self, say=self.said.append)
+            return await run_worker_loop(client, PROJECT, it, clock=self, say=self.said.append)
 
     @property
     def regions(self) -> state.ProjectRegions:
@@ -120,7 +120,7 @@ class World(SystemClock):
                 return 200, {"cluster_id": self.solo.machine.cluster_id}
             case "GET", "/windows":
                 active = self.regions.execution.active_window_id
-                return 200, outlook(active, self.solo.machine.registry, self.solo.now_ms)
+                return 200, describe_open_windows(active, self.solo.machine.registry, self.solo.now_ms)
             case "GET", "/board" | "/board/excerpt":
                 return self._board(parts.path, dict(parse_qsl(parts.query)))
             case _:
@@ -130,29 +130,37 @@ class World(SystemClock):
     def _judge(self, sent: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         self.sent.append(sent)
         if self.forbidden in str(sent["inputs"]):
-            return responses.document(Refused(Code.QUARANTINED, ("a secret",), findings=({"rule": "secret"},)))
+            return responses.build_status_and_body(
+                Refused(Code.QUARANTINED, ("a secret",), findings=({"rule": "secret"},))
+            )
         (outcome,) = self.solo.apply(ProposalItem(msgspec.json.encode(sent, order="sorted"))).outcomes
-        return responses.document(outcome)
+        return responses.build_status_and_body(outcome)
 
     def _board(self, path: str, query: dict[str, str]) -> tuple[int, dict[str, Any]]:
         project = self.solo.machine.project(query["project"])
         assert project is not None
         council = describe_council(state.as_project(project.regions), self.solo.machine.registry, self.solo.now_ms)
         if path == "/board":
-            pieces = board.changes(self.versions, project, council, query.get("since", ""), {})
+            pieces = board.encode_board_changes(self.versions, project, council, query.get("since", ""), {})
         else:
-            snapshot = at_once(self._indexed.build_snapshot(project, council))
-            pieces = board.excerpt(snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {})
+            snapshot = run_without_pauses(self._indexed.build_snapshot(project, council))
+            pieces = board.encode_board_excerpt(
+                snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {}
+            )
         return 200, json.loads(b"".join(pieces))
 
     def _state(self, project: str, asked: str) -> dict[str, Any]:
         """The regions asked for, as a node serves them, or all."""
         held = self.solo.machine.project(project)
         assert held is not None
-        served = state.SERVED[type(held.regions)].values()
+        served = state.SERVED_REGION_NAMES[type(held.regions)].values()
         names = [name for name in served if name in asked.split(",") or not asked]
-        projection = {name: json.loads(b"".join(state.served(held.regions, name))) for name in names}
-        control = {"Control": state.control(state.as_project(held.regions))} if "Control" in asked or not asked else {}
+        projection = {name: json.loads(b"".join(state.iter_region_json_chunks(held.regions, name))) for name in names}
+        control = (
+            {"Control": state.derive_control_flags(state.as_project(held.regions))}
+            if "Control" in asked or not asked
+            else {}
+        )
         return {
             "state_hash": held.state_hash,
             "hlc_last": held.regions.hlc_last.hlc,
@@ -165,7 +173,7 @@ class World(SystemClock):
         }
 
 
-def sdk(world: World, signer: str, entropy: Entropy | None = None) -> Client:
+def sdk(world: World, signer: str, entropy: ClientEntropy | None = None) -> Client:
     """A client of the world. With the usual entropy, it can take each kind of step once."""
     key = Key(world.solo.keys[signer])
     return Client(["http://solo"], key=key, clock=world, entropy=entropy or _Even(), transport=_Wire(world))
@@ -189,7 +197,7 @@ class _Wire:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         world = self._world
         if world.busy:
             world.others_act()
@@ -201,7 +209,7 @@ class _Wire:
             raise Killed
         if dying is not None:
             world.dies = (dying[0] - 1, dying[1])
-        return Reply(status, {}, msgspec.json.encode(document))
+        return HttpReply(status, {}, msgspec.json.encode(document))
 
     def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
         raise NotImplementedError

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode, SavedWork
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import SystemClock
@@ -45,8 +45,8 @@ class User:
     async def home(self) -> Home:
         return await find_home(self.top)
 
-    async def workspaces(self, sandbox: SandboxMode = SandboxMode.OFF, root: Path | None = None) -> Workspaces:
-        return Workspaces(await self.home(), SystemClock(), sandbox, root=root)
+    async def workspaces(self, sandbox: SandboxMode = SandboxMode.OFF, root: Path | None = None) -> WorkspaceFactory:
+        return WorkspaceFactory(await self.home(), SystemClock(), sandbox, root=root)
 
     async def repository(self, sandbox: SandboxMode = SandboxMode.OFF, root: Path | None = None) -> GitRepository:
         return GitRepository(await self.workspaces(sandbox, root))

@@ -12,8 +12,8 @@ import aiohttp
 import pytest
 from openapi_schema_validator import OAS31Validator
 
-from cluster.http.listener import Listener
-from cluster.http.request import Limits
+from cluster.http.listener import HttpListener
+from cluster.http.request import ListenerLimits
 from docs.generate import openapi
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import port_of
@@ -80,7 +80,7 @@ class Caller:
 
     base: str
     session: aiohttp.ClientSession
-    listener: Listener
+    listener: HttpListener
     seen: list[Reply] = field(default_factory=list)
 
     async def __call__(
@@ -121,7 +121,7 @@ async def serving() -> AsyncIterator[Serve]:
     """Serve desks on free ports, as `port_of` does."""
     async with AsyncExitStack() as stack:
 
-        async def start(desk: Desk, limits: Limits | None = None, **more: Any) -> Caller:
+        async def start(desk: Desk, limits: ListenerLimits | None = None, **more: Any) -> Caller:
             listener = await stack.enter_async_context(port_of(desk, limits, **more))
             session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=20))
             return Caller(f"http://127.0.0.1:{listener.port}", await stack.enter_async_context(session), listener)

@@ -15,20 +15,20 @@ from aiohttp import web
 from structlog.testing import capture_logs
 
 from cluster.http import responses
-from cluster.http.access import authorise
+from cluster.http.access import authorise_caller
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.security import bearer_tokens
-from cluster.security.bearer_tokens import Access, Provider
-from cluster.security.secret_files import Secret
+from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider
+from cluster.security.secret_files import SecretString
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Reply, Serve
 
 CI, ADMIN, SEVEN = "ci-0123456789abcdef0123", "admin-0123456789abcdef01", "seven-0123456789abcdef01"
 SHARED = "a secret that both sides know, long enough"
-ACCESS = Access(
-    bearer_tokens.service_tokens(f"ci service {CI}\nroot admin {ADMIN}\nchorus-7 agent {SEVEN} agent=chorus-7"),
-    provider=Provider((bearer_tokens.shared_secret(SHARED),)),
+ACCESS = BearerAccessConfig(
+    bearer_tokens.parse_service_tokens(f"ci service {CI}\nroot admin {ADMIN}\nchorus-7 agent {SEVEN} agent=chorus-7"),
+    provider=JwtProvider((bearer_tokens.build_shared_secret_key(SHARED),)),
 )
 OPEN = ACCESS._replace(anonymous=frozenset({"agent"}))
 BOARD = "https://board.example"
@@ -37,13 +37,13 @@ SECRETS = (CI, ADMIN, SEVEN, SHARED, "between us")
 
 async def probe(request: web.Request) -> web.Response:
     """Returns its caller."""
-    caller = authorise(request, *filter(None, request.query.get("roles", "").split(",")))
-    return responses.ok({"name": caller.name, "roles": sorted(caller.roles), "agent": caller.agent})
+    caller = authorise_caller(request, *filter(None, request.query.get("roles", "").split(",")))
+    return responses.build_ok_response({"name": caller.name, "roles": sorted(caller.roles), "agent": caller.agent})
 
 
 async def stream(request: web.Request) -> web.StreamResponse:
     """A WebSocket that sends one word."""
-    authorise(request, "agent")
+    authorise_caller(request, "agent")
     socket = web.WebSocketResponse()
     await socket.prepare(request)
     await socket.send_str("hello")
@@ -185,7 +185,7 @@ def signature(secret: str = "between us", body: bytes = BODY) -> str:
 
 
 async def test_a_webhook_needs_a_signature_over_its_exact_bytes(serve: Serve) -> None:
-    ask = await serve_probes(serve, whoosh(gitea_secret=Secret("between us")))
+    ask = await serve_probes(serve, whoosh(gitea_secret=SecretString("between us")))
     known = {"X-Gitea-Signature": signature()}
     assert (await ask.post("/webhooks/gitea", BODY, checked=False, headers=known)).body["ignored"] is True
     with capture_logs() as logged:
@@ -209,13 +209,13 @@ async def test_a_webhook_needs_a_signature_over_its_exact_bytes(serve: Serve) ->
     ],
 )
 async def test_other_signature_headers_are_refused(serve: Serve, sent: dict[str, str], code: str) -> None:
-    ask = await serve_probes(serve, whoosh(gitea_secret=Secret("between us")))
+    ask = await serve_probes(serve, whoosh(gitea_secret=SecretString("between us")))
     reply = await ask.post("/webhooks/gitea", BODY, checked=False, headers=sent)
     assert (reply.status, reply.body["code"]) == (401, code)
 
 
 async def test_only_forged_webhooks_have_a_rate_limit(serve: Serve) -> None:
-    desk = {"gitea_secret": Secret("between us"), "rate_per_minute": 2}
+    desk = {"gitea_secret": SecretString("between us"), "rate_per_minute": 2}
     ask = await serve_probes(serve, whoosh(**desk), clock=ManualClock())
     forged, true = ({"X-Gitea-Signature": signature(secret)} for secret in ("x", "between us"))
     sent = [forged, forged, forged, true, true, true]

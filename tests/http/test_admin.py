@@ -18,7 +18,7 @@ from cluster.raft.driver import Role
 from cluster.storage.history import History
 from cluster.storage.snapshot_install import SnapshotFile
 from cluster.storage.snapshot_server import SnapshotDonor
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 from tests.helpers.desk import KEYS, Desk, FakeShelf
 from tests.http.conftest import Caller
 
@@ -66,7 +66,7 @@ async def test_an_admin_may_ask_for_a_snapshot(desk: Desk, ask: Caller) -> None:
 
 
 class Empty(FakeShelf):
-    def manifests(self) -> list[Manifest]:
+    def manifests(self) -> list[SnapshotManifest]:
         return []
 
 

@@ -18,7 +18,7 @@ from click.testing import CliRunner
 from cluster.cli import main
 from cluster.http import responses
 from swoosh import canonical, hlc, signing, windows
-from swoosh.outcome import CONDITIONS, Code, not_admitted
+from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, build_not_admitted
 from swoosh.proposal import RESERVED_KEYS
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import CANARY
@@ -49,8 +49,8 @@ def story(told: Story) -> Story:
 def step(desk: Desk, transition: str, by: str = "proposer", /, **members: Any) -> dict[str, Any]:
     """A signed proposal that is later than every other."""
     held = desk.machine.project(members.get("project", "default"))
-    last = hlc.ZERO if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
-    late = str(hlc.merge(desk.clock.wall_us() // 1000, last))
+    last = hlc.ZERO_HLC if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
+    late = str(hlc.compute_next_hlc(desk.clock.wall_us() // 1000, last))
     return desk.signed(desk.draft(transition, f"k{next(NUMBERS)}", by, **{"hlc": late, **members}))
 
 
@@ -109,7 +109,7 @@ async def stale_state(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
 async def hlc_regression(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
     desk.elect()
     refused = await ask.post("/transition", sources(desk, hlc="2020-01-01T00:00:00.000Z#0"))
-    later = hlc.merge(0, hlc.HLC.parse(refused.body["hlc_last"]))
+    later = hlc.compute_next_hlc(0, hlc.HLC.parse(refused.body["hlc_last"]))
     return refused, await ask.post("/transition", sources(desk, hlc=str(later)))
 
 
@@ -195,7 +195,7 @@ async def fact_refused(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
     await ask.post("/admin/facts", desk.fact("capacity", "default", body, seq=5))
     old = {name: value for name, value in desk.fact("capacity", "default", body).items() if name != "signature"}
     old["observed_at"] -= 9_000
-    signature = KEYS["provider"].sign(signing.fact_preimage(old, desk.cluster_id))
+    signature = KEYS["provider"].sign(signing.build_fact_preimage(old, desk.cluster_id))
     refused = await ask.post("/admin/facts", {**old, "signature": signature})
     return refused, await ask.post("/admin/facts", desk.fact("capacity", "default", body, seq=6))
 
@@ -293,7 +293,7 @@ async def not_found(_: Desk, ask: Caller) -> tuple[Reply, Reply]:
 
 
 def test_each_code_has_a_story() -> None:
-    assert set(Code) == STORIES.keys() | ELSEWHERE.keys() | CONDITIONS
+    assert set(Code) == STORIES.keys() | ELSEWHERE.keys() | CLUSTER_CONDITION_CODES
 
 
 @pytest.mark.parametrize("code", STORIES)
@@ -304,9 +304,9 @@ async def test_who_follows_the_advice_gets_on(serve: Serve, code: Code) -> None:
     assert followed.status == 200, followed.text
 
 
-@pytest.mark.parametrize("code", sorted(CONDITIONS))
+@pytest.mark.parametrize("code", sorted(CLUSTER_CONDITION_CODES))
 async def test_a_condition_of_the_cluster_passes(desk: Desk, ask: Caller, code: Code) -> None:
-    desk.instead = lambda items: [not_admitted(code, "for now")] * len(items)
+    desk.instead = lambda items: [build_not_admitted(code, "for now")] * len(items)
     proposal = desk.created("atlas")
     refused = await ask.post("/transition", proposal)
     assert (refused.status, refused.body["code"], refused.headers["Retry-After"]) == (503, code, "1")

@@ -14,19 +14,19 @@ from hypothesis import strategies as st
 
 from chaos.simulation.http import Connection
 from cluster.http import listener
-from cluster.http.rate import Buckets
-from cluster.http.request import Limits
+from cluster.http.rate import TokenBuckets
+from cluster.http.request import ListenerLimits
 from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
 from cluster.runtime.clock import ManualClock
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
 
-OPEN = WhooshSettings(access=Access(anonymous=frozenset({"service", "agent"})))
+OPEN = WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"service", "agent"})))
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {
     "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),
@@ -140,8 +140,8 @@ nodes = st.fixed_dictionaries(
         "rate_per_signer": st.sampled_from([0, 1]),
         "caught_up": rarely(st.just(False), True),
         "stopping": rarely(st.just(True), False),
-        "crowded": rarely(st.just(not_admitted(Code.OVERLOADED, "2,000 wait")), None),
-        "unreadable": rarely(st.just(not_admitted(Code.NO_QUORUM, "two of three are gone")), None),
+        "crowded": rarely(st.just(build_not_admitted(Code.OVERLOADED, "2,000 wait")), None),
+        "unreadable": rarely(st.just(build_not_admitted(Code.NO_QUORUM, "two of three are gone")), None),
     }
 )
 
@@ -156,7 +156,7 @@ async def run_what_is_ready(clock):
 async def exchange(port, desk, request):
     """The head and body of the response, and whether the node has closed the connection."""
     clock, received = desk.clock, bytearray()
-    protocol = port._new_connection()
+    protocol = port._create_guarded_connection()
     connection = Connection(asyncio.get_running_loop().create_future())
     connection.receive = received.extend
     connection.set_protocol(protocol)
@@ -166,7 +166,7 @@ async def exchange(port, desk, request):
     for segment in request.segments(desk):
         protocol.data_received(segment)
         await run_what_is_ready(clock)
-    for seconds in (listener.BODY_WAIT_SECONDS, Limits().body, Limits().answer):
+    for seconds in (listener.BODY_WAIT_SECONDS, ListenerLimits().body, ListenerLimits().answer):
         if request.may_be_incomplete or not received:
             clock.advance(seconds)
             await run_what_is_ready(clock)
@@ -182,12 +182,14 @@ async def observe(node, sent, *, has_fast_path):
     desk.first_hlc = desk.now_hlc()
     desk.begins("apollo")
     with pytest.MonkeyPatch.context() as patch:
-        take = Buckets.take
-        patch.setattr(Buckets, "take", lambda self, *charge: seen.append(charge) or take(self, *charge))
+        take = TokenBuckets.take_tokens
+        patch.setattr(TokenBuckets, "take_tokens", lambda self, *charge: seen.append(charge) or take(self, *charge))
         patch.setattr(Metrics, "on_refusal", lambda _, code: seen.append(code))
-        patch.setattr(listener, "LINGER_SECONDS", listener.NEVER_SECONDS)  # aiohttp measures it on the real clock
+        patch.setattr(
+            listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS
+        )  # aiohttp measures it on the real clock
         if not has_fast_path:
-            patch.setattr(listener, "parse_head", lambda _: None)
+            patch.setattr(listener, "parse_request_head", lambda _: None)
         async with port_of(desk) as port:
             fast = record_fast_requests(port, patch)
             for request in sent:

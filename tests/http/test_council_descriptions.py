@@ -6,7 +6,7 @@ from cluster.node.automatic_votes import build_council_inputs
 from cluster.providers.agents import FormingCouncil, build_opportunity
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.helpers.charts import released_chart
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import CANARY
@@ -25,7 +25,7 @@ ASKED = {
 
 @pytest.fixture
 def desk():
-    return Desk(whoosh=WhooshSettings(access=Access(anonymous=frozenset({"admin"})), profiles=FILE))
+    return Desk(whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"admin"})), profiles=FILE))
 
 
 def offer(desk):

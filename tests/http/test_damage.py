@@ -9,7 +9,7 @@ import pytest
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from swoosh.entry import Item
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.outcome import Answer
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller
@@ -24,9 +24,9 @@ def codes() -> Iterator[list[ExitCode]]:
         found.append(code)
         raise asyncio.CancelledError
 
-    exits.set_stop(stop)
+    exits.set_stop_handler(stop)
     yield found
-    exits.set_stop(None)
+    exits.set_stop_handler(None)
 
 
 async def test_a_damaged_row_stops_the_node_even_if_only_a_header_needs_it(
@@ -35,7 +35,7 @@ async def test_a_damaged_row_stops_the_node_even_if_only_a_header_needs_it(
     """Every answer has the project's state hash in a header, even if its body does not need the project."""
 
     def project(project_id: str) -> None:
-        raise Corrupt("a row of project fails its checksum")
+        raise CorruptDataError("a row of project fails its checksum")
 
     monkeypatch.setattr(desk.machine, "project", project)
     with pytest.raises(aiohttp.ClientError):
@@ -43,7 +43,7 @@ async def test_a_damaged_row_stops_the_node_even_if_only_a_header_needs_it(
     assert set(codes) == {ExitCode.DAMAGED}
 
 
-FATAL = [(MemoryError(), ExitCode.MEMORY), (Corrupt("a row of wal fails its checksum"), ExitCode.DAMAGED)]
+FATAL = [(MemoryError(), ExitCode.MEMORY), (CorruptDataError("a row of wal fails its checksum"), ExitCode.DAMAGED)]
 """Without memory, a leader would refuse every request, and no other node could take over."""
 
 

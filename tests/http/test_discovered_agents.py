@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import Access
+from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.helpers.desk import Desk
 from tests.helpers.secrets import CANARY
 
@@ -22,7 +22,9 @@ AT = "http://127.0.1.1:9000"
     ids=["usable", "no URL", "too long", "secret", "discovery is off"],
 )
 async def test_a_claim_records_the_agent_with_its_endpoint_if_that_is_usable(serve, discover, endpoint, stored):
-    ask = await serve(Desk(whoosh=WhooshSettings(access=Access(anonymous=frozenset({"agent"})), discover=discover)))
+    ask = await serve(
+        Desk(whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"agent"})), discover=discover))
+    )
     await ask.post("/api/v1/councils/atlas/claims", {"agent_id": "ada", "role_name": "lead", "endpoint": endpoint})
     [agent] = (await ask.get("/api/v1/agents")).body["agents"]
     assert (agent["agent_id"], agent["endpoint"]) == ("ada", stored)

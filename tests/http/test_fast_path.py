@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 
 from cluster.http import listener, rate, state
-from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_head
+from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_request_head
 from cluster.http.listener import BODY_WAIT_SECONDS, GuardedConnection
-from cluster.http.request import Limits
+from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.eager import run_eagerly
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests, use_the_sdk
 from tests.http.conftest import Caller, Serve
@@ -108,7 +108,7 @@ async def test_an_overloaded_node_refuses_without_reading(
 ) -> None:
     """Late, so that callers who repeat it at once do not take its time from others."""
     monkeypatch.setattr(rate, "OVERLOAD_PAUSE_SECONDS", 0.05)
-    desk.crowded = not_admitted(Code.OVERLOADED, "2,000 wait")
+    desk.crowded = build_not_admitted(Code.OVERLOADED, "2,000 wait")
     async with Line(ask, monkeypatch) as line:
         unreadable, readable = {"neither": "signed", "nor": "a proposal"}, desk.created("apollo")
         began = time.monotonic()
@@ -161,14 +161,14 @@ async def test_a_request_that_comes_between_two_others_is_answered_after_them(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first two come together, and the third when the first was answered and the second has not begun."""
-    last, answered = [READ.replace(b"apollo", b"default") + b"\r\n"], GuardedConnection.answered
+    last, answered = [READ.replace(b"apollo", b"default") + b"\r\n"], GuardedConnection.on_request_finished
 
     def and_another(connection: GuardedConnection) -> None:
         answered(connection)
         if last:
             connection.data_received(last.pop())
 
-    monkeypatch.setattr(GuardedConnection, "answered", and_another)
+    monkeypatch.setattr(GuardedConnection, "on_request_finished", and_another)
     async with Line(ask, monkeypatch) as line:
         line.writer.write(b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\nGET /nothing HTTP/1.1\r\nHost: x\r\n\r\n")
         statuses = [(await line.answer())[0]["status"] for _ in range(3)]
@@ -187,7 +187,7 @@ async def test_a_stopping_node_ends_the_connection_with_the_answer(
 
 async def test_an_idle_connection_is_closed(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     desk = Desk()
-    async with Line(await serve(desk, Limits(idle=0.2)), monkeypatch) as line:
+    async with Line(await serve(desk, ListenerLimits(idle=0.2)), monkeypatch) as line:
         await line.ask(request(desk.created("apollo")))
         async with asyncio.timeout(20):
             assert await line.reader.read() == b""
@@ -215,11 +215,13 @@ POST = PROPOSAL + b"\r\nHost: x\r\n"
     ],
 )
 async def test_other_requests_are_left_to_aiohttp(head):
-    assert parse_head(POST + b"\r\n") is not None
-    assert parse_head(head + b"\r\n") is None
+    assert parse_request_head(POST + b"\r\n") is not None
+    assert parse_request_head(head + b"\r\n") is None
 
 
 async def test_heads_that_differ_only_in_their_request_id_are_parsed_once():
-    first, second = (parse_head(POST + b"x-request-id: %d\r\nVia: x\r\n\r\n" % number).message for number in (1, 2))
+    first, second = (
+        parse_request_head(POST + b"x-request-id: %d\r\nVia: x\r\n\r\n" % number).message for number in (1, 2)
+    )
     assert (first.headers["X-Request-Id"], second.headers["X-Request-Id"]) == ("1", "2")
     assert first.url is second.url

@@ -6,11 +6,11 @@ import json
 import pytest
 
 from cluster.http.rate import OVERLOAD_PAUSE_SECONDS
-from cluster.http.request import WAIT_SECONDS_MIN, Limits
+from cluster.http.request import POST_WAIT_SECONDS_MIN, ListenerLimits
 from cluster.http.short_waits import SHORT_WAITS_MAX
 from cluster.proposals import batch_limit
 from cluster.runtime.clock import ManualClock
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.helpers.running import turns
 
@@ -56,7 +56,7 @@ async def test_a_step_with_no_wait_still_gets_time_to_be_decided(desk, ask, monk
     step = desk.created("apollo")
     reply = await ask.post(path, step if path == "/transition" else [step], headers=NO_WAIT)
     assert reply.status == 200 and desk.head("apollo") in reply.text
-    assert seconds == [WAIT_SECONDS_MIN]
+    assert seconds == [POST_WAIT_SECONDS_MIN]
 
 
 async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(desk, ask, monkeypatch):
@@ -67,11 +67,13 @@ async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(d
     decide.set()
     assert {reply.status for reply in await sent} == {200}
     await ask.post("/transition", steps[0], headers=NO_WAIT)
-    assert seconds == [WAIT_SECONDS_MIN] * SHORT_WAITS_MAX + [Limits().answer] * 2 + [WAIT_SECONDS_MIN]
+    assert seconds == [POST_WAIT_SECONDS_MIN] * SHORT_WAITS_MAX + [ListenerLimits().answer] * 2 + [
+        POST_WAIT_SECONDS_MIN
+    ]
 
 
 async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(desk, ask, monkeypatch):
-    desk.crowded, delays, sleep = not_admitted(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
+    desk.crowded, delays, sleep = build_not_admitted(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
     monkeypatch.setattr(desk.clock, "sleep", lambda seconds: delays.append(seconds) or sleep(0))
     reply = await ask.post("/transition", desk.created("apollo"), headers=NO_WAIT)
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
@@ -102,7 +104,7 @@ async def test_a_batch_that_waited_in_vain_is_told_what_to_do(desk, ask, monkeyp
     await until(lambda: arrived)
     late = asyncio.ensure_future(ask.post("/transitions", [desk.created("late")], headers=NO_WAIT))
     await until(lambda: len(arrived) == 2)
-    desk.clock.advance(WAIT_SECONDS_MIN)
+    desk.clock.advance(POST_WAIT_SECONDS_MIN)
     reply = await late
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
     assert "send fewer or smaller batches" in reply.text and "Retry-After" in reply.headers

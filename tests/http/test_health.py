@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.network.circuit_breaker import FAILURES
+from cluster.network.circuit_breaker import FAILURE_THRESHOLD
 from cluster.node.disk_space import DiskSpace
 from cluster.raft.driver import Role
 from cluster.runtime.clock import ManualClock
@@ -30,8 +30,8 @@ async def test_health_shows_the_license_and_problems_of_outside_systems(desk: De
         (lambda: 7.5),
     )
     desk.providers = (SimpleNamespace(name="kaching", problem="no word"), SimpleNamespace(name="mcp", problem=None))
-    for _ in range(FAILURES):
-        desk.outbound_rules.breaker("kaching", "https://authority.example").failed()
+    for _ in range(FAILURE_THRESHOLD):
+        desk.outbound_rules.get_breaker("kaching", "https://authority.example").record_failure()
     body = (await ask.get("/health")).body
     assert body["outbound"] == "license lic is denied"
     assert body["providers"] == {"kaching": "no word", "mcp": None}

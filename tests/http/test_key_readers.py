@@ -5,7 +5,7 @@ import pytest
 
 from cluster.http import key_readers, parameters
 from cluster.proposals.admission import Admission
-from cluster.security.key_tokens import token_for
+from cluster.security.key_tokens import create_read_token
 from swoosh.client import Key
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.invited import ADMIN, step
@@ -28,7 +28,7 @@ async def grace(ask, desk):
     offer = {"name": "grace", "roles": ["registrar"], "project": "atlas", "valid_ms": 600_000}
     await step(ask.base, ADMIN, "INVITATION_ISSUED", principal=LETTER.principal, **offer)
     await step(ask.base, LETTER, "INVITATION_ACCEPTED", principal=GRACE.principal)
-    return bearer(token_for(GRACE, desk.cluster_id))
+    return bearer(create_read_token(GRACE, desk.cluster_id))
 
 
 def bearer(token):
@@ -42,10 +42,12 @@ async def status(ask, path, headers):
 async def test_only_admins_and_invited_keys_read_with_their_tokens(ask, desk, grace):
     assert await status(ask, "/state?project=atlas", grace) == 200
     assert await status(ask, "/state?project=atlas", grace | {"Host": "tunnel.example"}) == 200
-    assert await status(ask, "/state?project=secret", bearer(token_for(ADMIN, desk.cluster_id))) == 200
-    token = token_for(GRACE, desk.cluster_id)
-    refused = [token_for(key, desk.cluster_id) for key in (LETTER, Key(KEYS["operator"].private), Key.generate())]
-    refused += [token_for(GRACE, "another"), token[:-128] + refused[0][-128:], token[:-1], ""]
+    assert await status(ask, "/state?project=secret", bearer(create_read_token(ADMIN, desk.cluster_id))) == 200
+    token = create_read_token(GRACE, desk.cluster_id)
+    refused = [
+        create_read_token(key, desk.cluster_id) for key in (LETTER, Key(KEYS["operator"].private), Key.generate())
+    ]
+    refused += [create_read_token(GRACE, "another"), token[:-128] + refused[0][-128:], token[:-1], ""]
     for each in refused:
         reply = await ask.get("/state?project=atlas", headers=bearer(each))
         assert reply.status == 401 and "swoosh-read" not in reply.text
@@ -53,7 +55,7 @@ async def test_only_admins_and_invited_keys_read_with_their_tokens(ask, desk, gr
 
 async def test_a_token_outlives_a_restore(ask, desk, grace):
     desk.admission = Admission(desk.machine, insecure=False, earlier=["before"])
-    assert await status(ask, "/state?project=atlas", bearer(token_for(GRACE, "before"))) == 200
+    assert await status(ask, "/state?project=atlas", bearer(create_read_token(GRACE, "before"))) == 200
 
 
 async def test_no_route_shows_another_project(ask, grace):
@@ -68,14 +70,16 @@ async def test_no_route_shows_another_project(ask, grace):
 
 
 def test_the_routes_of_one_project_take_its_name():
-    for path in key_readers._OF_ONE_PROJECT:
-        assert "project" in parameters._parameters()[path], path
+    for path in key_readers._SINGLE_PROJECT_PATHS:
+        assert "project" in parameters._load_query_parameters()[path], path
 
 
 async def test_a_revoked_key_reads_no_more_and_its_stream_ends(ask, desk, grace):
     async with (
         ask.session.get(f"{ask.base}/watch?project=atlas", headers=grace) as hers,
-        ask.session.get(f"{ask.base}/watch?project=atlas", headers=bearer(token_for(ADMIN, desk.cluster_id))) as other,
+        ask.session.get(
+            f"{ask.base}/watch?project=atlas", headers=bearer(create_read_token(ADMIN, desk.cluster_id))
+        ) as other,
     ):
         await step(ask.base, ADMIN, "IDENTITY_REVOKED", principal=GRACE.principal)
         desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "later", "title": "Later"}]}, "operator")

@@ -13,7 +13,7 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from cluster.http.legacy_proxy import HEALTH, Proxy
+from cluster.http.legacy_proxy import SHIM_HEALTH_PATH, ShimProxy
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
 from swoosh.client.retry import Policy
@@ -70,10 +70,10 @@ async def listening(node: Node) -> AsyncIterator[Node]:
 @asynccontextmanager
 async def shim_before(*endpoints: str, budget: float = 8.0) -> AsyncIterator[aiohttp.ClientSession]:
     """A client that only talks to the shim."""
-    proxy = Proxy(endpoints, Policy(budget=budget, attempt=2.0), SystemClock())
+    proxy = ShimProxy(endpoints, Policy(budget=budget, attempt=2.0), SystemClock())
     try:
         async with (
-            served(proxy.app(), auto_decompress=False) as url,
+            served(proxy.build_app(), auto_decompress=False) as url,
             aiohttp.ClientSession(url, auto_decompress=False) as session,
         ):
             yield session
@@ -227,7 +227,7 @@ async def test_a_read_tries_each_node_until_one_answers(node: Node, other: Node,
     async with shim_before(closed, node.url, other.url) as caller:
         async with caller.get("/state") as reply:
             assert (reply.status, await reply.json()) == (200, OK)
-        async with caller.get(HEALTH) as reply:
+        async with caller.get(SHIM_HEALTH_PATH) as reply:
             found = {each["url"]: each["last"] for each in (await reply.json())["endpoints"]}
         assert (found[node.url], found[other.url]) == ("503", "200") and "cannot connect" in str(found.values())
     async with shim_before(node.url, node.url) as caller, caller.get("/health/ready") as reply:
@@ -251,7 +251,7 @@ async def test_a_request_that_reached_no_node_is_answered_as_not_applied(closed:
             body = await reply.json()
         assert (reply.status, body["code"], body["admitted"]) == (503, "NO_LEADER", False)
         assert reply.headers["Retry-After"] == "1" and "no endpoint could be reached" in body["error"]
-        async with caller.get(HEALTH) as reply:
+        async with caller.get(SHIM_HEALTH_PATH) as reply:
             assert reply.status == 200 and (await reply.json())["status"] == "serving"
 
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 import pytest
 
 from cluster.http import listener
-from cluster.http.listener import Listener
-from cluster.http.request import Limits
+from cluster.http.listener import HttpListener
+from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import Desk
 from tests.http.conftest import Serve
@@ -56,7 +56,7 @@ class Raw:
 class House:
     """A listener whose clock only moves when a test moves it, and the connections to it."""
 
-    listener: Listener
+    listener: HttpListener
     clock: ManualClock
     held: list[Raw] = field(default_factory=list)
 
@@ -79,7 +79,7 @@ Open = Callable[..., Awaitable[House]]
 async def open_house(serve: Serve) -> AsyncIterator[Open]:
     houses: list[House] = []
 
-    async def start(limits: Limits | None = None, desk: Desk | None = None) -> House:
+    async def start(limits: ListenerLimits | None = None, desk: Desk | None = None) -> House:
         clock = ManualClock()
         houses.append(House((await serve(desk or Desk(clock=clock), limits)).listener, clock))
         return houses[-1]
@@ -104,7 +104,7 @@ async def test_a_connection_with_an_unfinished_head_is_closed(open_house: Open) 
 
 async def test_a_request_that_was_refused_as_too_slow_is_not_executed(open_house: Open) -> None:
     """The end of the head arrives while the process is paused, and the timeout ends at the same time."""
-    desk, limits = Desk(), Limits(head=0.2)
+    desk, limits = Desk(), ListenerLimits(head=0.2)
     house = await open_house(limits, desk)
     body = json.dumps(desk.created("apollo")).encode()
     request = POST.replace(b"100", str(len(body)).encode()) + body
@@ -151,14 +151,14 @@ async def test_the_rest_of_a_refused_request_is_not_read_as_a_new_one(open_house
     assert (await caller.answer()).startswith(b"HTTP/1.1 415 "), "refused before the body is there"
     await caller.say(looks_like_one)
     await house.arrived()
-    house.clock.advance(Limits().head + 1)
+    house.clock.advance(ListenerLimits().head + 1)
     await caller.say(HEAD)
     answer = await caller.answer()
     assert answer.startswith(b"HTTP/1.1 200 ") and b"state_hash" not in answer
 
 
 async def test_connections_beyond_the_cap_replace_idle_ones_only(open_house: Open) -> None:
-    house = await open_house(Limits(connections=2))
+    house = await open_house(ListenerLimits(connections=2))
     held = [await house.dial() for _ in range(2)]
     one_more = await house.dial()
     assert await one_more.end() == b"", "both send a request soon"
@@ -177,7 +177,7 @@ async def test_closing_the_port_does_not_wait_for_slow_callers(open_house: Open)
     slow = await house.dial()
     await slow.say(POST + b'{"a"')
     await house.arrived()
-    async with asyncio.timeout(listener.SHUTDOWN_SECONDS + 4):
+    async with asyncio.timeout(listener.SHUTDOWN_GRACE_SECONDS + 4):
         await house.listener.stop()
     assert await slow.end() == b""
 
@@ -197,11 +197,11 @@ async def test_the_idle_timeout_counts_from_the_last_answer(open_house: Open) ->
     house = await open_house()
     caller = await house.dial()
     for request in (HEAD, READ, READ):
-        house.clock.advance(Limits().idle - 1)
+        house.clock.advance(ListenerLimits().idle - 1)
         await caller.say(request)
         assert (await caller.answer()).startswith(b"HTTP/1.1 200")
         await house.arrived()
-    house.clock.advance(Limits().idle + 1)
+    house.clock.advance(ListenerLimits().idle + 1)
     assert await caller.end() == b""
 
 
@@ -210,7 +210,7 @@ async def test_a_connection_that_never_sends_anything_is_closed(open_house: Open
     house = await open_house()
     silent = await house.dial()
     await house.arrived()
-    house.clock.advance(Limits().idle + 1)
+    house.clock.advance(ListenerLimits().idle + 1)
     assert await silent.end() == b""
 
 
@@ -222,7 +222,7 @@ async def test_the_idle_timeout_of_one_request_does_not_end_the_next(open_house:
     await caller.answer()
     async with asyncio.timeout(DEADLINE):
         await caller.reader.readuntil(b"\r\n\r\n")
-        house.clock.advance(Limits().idle + 1)
+        house.clock.advance(ListenerLimits().idle + 1)
         assert b"still here" in await caller.reader.readuntil(b"\n\n")
 
 
@@ -234,7 +234,7 @@ async def test_a_caller_that_does_not_read_its_answers_is_disconnected(open_hous
     async with asyncio.timeout(DEADLINE):
         while not any(connection._unread_timer for connection in house.listener._connections):
             await asyncio.sleep(0)
-    house.clock.advance(Limits().unread + 1)
+    house.clock.advance(ListenerLimits().unread + 1)
     async with asyncio.timeout(DEADLINE):
         while house.listener._connections:
             await asyncio.sleep(0)
@@ -254,7 +254,7 @@ async def test_what_comes_while_a_request_waits_for_admission_is_not_taken_faste
         await caller.say(HEAD)
         while not connection._backlog:
             await asyncio.sleep(0)
-    admission._next()
+    admission._start_waiting_requests()
     assert connection._transport is not None and not connection._transport.is_reading()
     for _ in range(1_001):
         assert (await caller.answer()).startswith(b"HTTP/1.1 200 ")

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from cluster.http import members
-from cluster.http.members import MemberReports, Report
-from cluster.network.outbound import Unreachable
+from cluster.http.members import MemberReport, MemberReports
+from cluster.network.outbound import UnreachableError
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller
@@ -16,14 +16,14 @@ from tests.http.conftest import Caller
 class Answering:
     """Peers that send the given reports; the others cannot be reached."""
 
-    def __init__(self, **reports: Report) -> None:
+    def __init__(self, **reports: MemberReport) -> None:
         self.reports, self.asked = reports, 0
 
     async def send(self, peer: str, path: str, body: object) -> tuple[int, bytes]:
-        assert (path, body) == (members.REPORT.path, None)
+        assert (path, body) == (members.MEMBER_REPORT_CALL.path, None)
         self.asked += 1
         if peer not in self.reports:
-            raise Unreachable(peer)
+            raise UnreachableError(peer)
         return 200, msgspec.msgpack.encode(self.reports[peer])
 
 
@@ -47,9 +47,11 @@ async def test_traffic_is_counted(desk: Desk, ask: Caller) -> None:
 
 async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
     at, state = desk.machine.position.index, desk.machine.cluster_hash
-    peers = Answering(n2=Report("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=Report("follower", 1, 0, 0))
+    peers = Answering(
+        n2=MemberReport("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=MemberReport("follower", 1, 0, 0)
+    )
     desk.certificate = SimpleNamespace(expires_at=7, trust=None)
-    rows = members.rows(desk, await MemberReports(desk, peers).reports(), {})  # type: ignore[arg-type]
+    rows = members.build_member_rows(desk, await MemberReports(desk, peers).fetch_reports(), {})  # type: ignore[arg-type]
     assert [(row["lag"], row["agrees"], row["certificate_until"]) for row in rows] == [
         (3, True, 7),
         (3, True, 1_900_000_000),
@@ -58,18 +60,18 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
 
 
 async def test_members_that_do_not_answer_are_missing(desk: Desk) -> None:
-    here = Report("follower", 1, 0, 0)
-    assert await MemberReports(desk, Answering(n3=here)).others(members.REPORT) == [here]  # type: ignore[arg-type]
-    assert await MemberReports(desk).others(members.REPORT) == []  # type: ignore[arg-type]
+    here = MemberReport("follower", 1, 0, 0)
+    assert await MemberReports(desk, Answering(n3=here)).ask_other_members(members.MEMBER_REPORT_CALL) == [here]  # type: ignore[arg-type]
+    assert await MemberReports(desk).ask_other_members(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
 
 
 async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
-    desk, peers = Desk(clock=ManualClock()), Answering(n2=Report("follower", 1, 0, 0))
+    desk, peers = Desk(clock=ManualClock()), Answering(n2=MemberReport("follower", 1, 0, 0))
     member_reports = MemberReports(desk, peers)  # type: ignore[arg-type]
-    first = await member_reports.reports()
-    assert await member_reports.reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
-    desk.clock.advance(members.FRESH_SECONDS)  # type: ignore[attr-defined]
-    assert await member_reports.reports() is not first
+    first = await member_reports.fetch_reports()
+    assert await member_reports.fetch_reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
+    desk.clock.advance(members.CACHE_TTL_SECONDS)  # type: ignore[attr-defined]
+    assert await member_reports.fetch_reports() is not first
 
 
 @pytest.mark.parametrize(
@@ -82,10 +84,17 @@ async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
     ],
 )
 def test_who_agrees(hashes: dict[str, str | None], agree: dict[str, bool]) -> None:
-    assert members.agreement({name: Report("follower", 1, 5, 5, held) for name, held in hashes.items()}) == agree
+    assert (
+        members.compare_member_hashes({name: MemberReport("follower", 1, 5, 5, held) for name, held in hashes.items()})
+        == agree
+    )
 
 
 def test_the_summary_says_what_follows(desk: Desk) -> None:
-    assert members.summary(desk, "healthy", 1) == "n1 leads, all nodes are connected, 1 more node may fail"  # type: ignore[arg-type]
+    assert (
+        members.format_cluster_summary(desk, "healthy", 1) == "n1 leads, all nodes are connected, 1 more node may fail"
+    )  # type: ignore[arg-type]
     desk.raft.down = {"n2", "n3"}
-    assert "until a majority is connected; n2 and n3 cannot be reached" in members.summary(desk, "no_leader", 0)  # type: ignore[arg-type]
+    assert "until a majority is connected; n2 and n3 cannot be reached" in members.format_cluster_summary(
+        desk, "no_leader", 0
+    )  # type: ignore[arg-type]

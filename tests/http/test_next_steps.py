@@ -40,12 +40,12 @@ async def test_the_cluster_has_steps_but_no_picture(ask: Caller) -> None:
 async def test_tasks_are_counted_and_the_active_ones_come_first(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    plan = {f"t{number:04}": state.Task(f"task {number}") for number in range(2 * tasks.SLICE)}
+    plan = {f"t{number:04}": state.Task(f"task {number}") for number in range(2 * tasks.TASKS_PER_SLICE)}
     plan |= {"a": state.Task("<b>", state="DONE"), "z": state.Task("last", state="CLAIMED", owner="al")}
     regions = state.ProjectRegions(execution=state.Execution(tasks=MerkleMap(plan)))
-    monkeypatch.setattr(desk.machine, "project", lambda project_id: state.new_project("busy", regions))
+    monkeypatch.setattr(desk.machine, "project", lambda project_id: state.build_new_project("busy", regions))
     body = (await ask.get("/tasks?project=busy&limit=2")).body
-    assert body["counts"] == {"CLAIMED": 1, "OPEN": 2 * tasks.SLICE, "DONE": 1}
+    assert body["counts"] == {"CLAIMED": 1, "OPEN": 2 * tasks.TASKS_PER_SLICE, "DONE": 1}
     assert [(task["id"], task["Owner"]) for task in body["tasks"]] == [("z", "al"), ("t0000", "")]
 
 
@@ -60,7 +60,7 @@ async def test_what_needs_somebody_comes_first_on_a_board(
         "hard": state.BoardTask("Prove it", number=5, state="STUCK", reasons=("no idea",)),
     }
     regions = state.ProjectRegions(tasks=state.Tasks(entries=MerkleMap(board)), epoch={"Tasks": 1})
-    monkeypatch.setattr(desk.machine, "project", lambda project_id: state.new_project("busy", regions))
+    monkeypatch.setattr(desk.machine, "project", lambda project_id: state.build_new_project("busy", regions))
     body = (await ask.get("/tasks?project=busy")).body
     assert body["board"] and body["counts"]["MERGED"] == 2 and body["counts"]["CLAIMED"] == 0
     assert [task["id"] for task in body["tasks"]] == ["hard", "parser", "docs", "new", "old"]

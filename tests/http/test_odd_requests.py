@@ -12,13 +12,13 @@ from structlog.testing import capture_logs
 
 from chaos.simulation.outside_systems import Assets, Ledger
 from cluster.http import parameters
-from cluster.http.connections import listening
-from cluster.http.legacy_proxy import Proxy
+from cluster.http.connections import serve_app_on_port
+from cluster.http.legacy_proxy import ShimProxy
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
-from cluster.security.bearer_tokens import ROLES, Access
-from cluster.worker.receive import receiver_app
-from cluster.worker.receiver import Receiver
+from cluster.security.bearer_tokens import WHOOSH_ROLES, BearerAccessConfig
+from cluster.worker.receive import build_receiver_app
+from cluster.worker.receiver import EffectReceiver
 from swoosh.client.retry import Policy
 from tests.helpers.desk import Desk
 from tests.http.conftest import SPEC, Caller, Serve
@@ -67,7 +67,7 @@ Request = tuple[str, str, bytes, Iterable[tuple[str, bytes]]]
 
 @pytest.fixture
 async def ask(serve: Serve) -> Caller:
-    whoosh = WhooshSettings(access=Access(anonymous=frozenset(ROLES)), rate_per_minute=0)
+    whoosh = WhooshSettings(access=BearerAccessConfig(anonymous=frozenset(WHOOSH_ROLES)), rate_per_minute=0)
     return await serve(Desk(whoosh=whoosh, trusted_proxies=("127.0.0.0/8",), settings={"window_source": "always_open"}))
 
 
@@ -117,7 +117,7 @@ async def test_any_body(ask: Caller) -> None:
 @pytest.mark.extended
 async def test_any_address(ask: Caller) -> None:
     asked = [path.replace("{}", odd, 1).replace("{}", "a") for path in routes("GET") if "{}" in path for odd in ODD]
-    for path, names in parameters._parameters().items():
+    for path, names in parameters._load_query_parameters().items():
         plain = re.sub(r"\{\w+\}", "a", path)
         asked += [f"{plain}?{name}={odd}" for name in names for odd in ODD if (path, name) != ("/watch", "project")]
     assert not await misread(ask, [("GET", path, b"", ()) for path in asked])
@@ -166,9 +166,12 @@ UNREADABLE = {
 @pytest.fixture(params=["node", "shim", "receiver"])
 async def port(request: pytest.FixtureRequest, ask: Caller) -> AsyncIterator[int]:
     """The port of each program that serves callers."""
-    proxy = Proxy([], Policy(), SystemClock())
-    receiver = receiver_app(Receiver(Ledger(), Assets(), units=1))
-    async with listening(proxy.app(), "127.0.0.1", 0) as shim, listening(receiver, "127.0.0.1", 0) as effects:
+    proxy = ShimProxy([], Policy(), SystemClock())
+    receiver = build_receiver_app(EffectReceiver(Ledger(), Assets(), units=1))
+    async with (
+        serve_app_on_port(proxy.build_app(), "127.0.0.1", 0) as shim,
+        serve_app_on_port(receiver, "127.0.0.1", 0) as effects,
+    ):
         yield {"node": ask.listener.port, "shim": shim, "receiver": effects}[request.param]
     await proxy.close()
 

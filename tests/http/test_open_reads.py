@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from cluster.cli.inspect import Survey, print_status
+from cluster.cli.inspect import ClusterSurvey, print_status
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import Access, Caller
+from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
 from tests.helpers.desk import Desk
 
-TOKENS = Access({"service-token": Caller("ci", frozenset({"service"}))})
+TOKENS = BearerAccessConfig({"service-token": BearerCaller("ci", frozenset({"service"}))})
 ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
 
 
@@ -20,13 +20,13 @@ ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
         (ANONYMOUS, ("read-token",), [200, 401], "remove anonymous"),
         (TOKENS, ("read-token",), [401, 401], None),
         (ANONYMOUS, (), [200, 200], None),
-        (Access(), (), [401, 200], None),
+        (BearerAccessConfig(), (), [401, 200], None),
     ],
 )
 async def test_status_warns_of_reads_that_are_half_closed(serve, capsys, access, read_tokens, statuses, advice):
     ask = await serve(Desk(whoosh=WhooshSettings(access=access), read_tokens=read_tokens))
     assert [(await ask.get(path)).status for path in ("/api/v1/tasks", "/state")] == statuses
-    found = Survey({"n1": (await ask.get("/health")).body}, {})
+    found = ClusterSurvey({"n1": (await ask.get("/health")).body}, {})
     capsys.readouterr()
     print_status(found, as_json=True)
     warnings = json.loads(capsys.readouterr().out)["warnings"]

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from openapi_spec_validator import validate
 
 from cluster.cli import plugins
-from cluster.http.app import public_app
+from cluster.http.app import build_public_app
 from cluster.http.members import MemberReports
 from cluster.http.whoosh.tasks import STATUS
 from cluster.telemetry.metrics import Metrics
@@ -21,8 +21,8 @@ METHODS = {"get", "post", "head", "options"}
 
 async def served(desk: Desk) -> set[tuple[str, str]]:
     sockets = SimpleNamespace(send=None)
-    desk.plugins = [module.Plugin(desk, MemberReports(desk), sockets) for module in plugins.modules()]  # type: ignore[arg-type]
-    app = public_app(desk, Metrics(CHART))  # type: ignore[arg-type]
+    desk.plugins = [module.Plugin(desk, MemberReports(desk), sockets) for module in plugins.import_plugin_modules()]  # type: ignore[arg-type]
+    app = build_public_app(desk, Metrics(CHART))  # type: ignore[arg-type]
     found = set()
     for route in app.router.routes():
         assert route.resource is not None

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from cluster.network.outbound import Busy, Call, Outbound, Reply
+from cluster.network.outbound import OutboundCall, OutboundClient, RemoteSystemBusy, Reply
 from cluster.providers.bubble import DecisionRecordSource
 from cluster.providers.outbox import DeliveryResult, Outbox, OutgoingRecord
 from cluster.raft.driver import Role
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.store import ORIGIN, Store
 from swoosh import genesis
-from swoosh.entry import PassedOverItem
+from swoosh.entry import OutboxSkippedItem
 from swoosh.machine import Applied, Position
 from tests.helpers.desk import CHART, Desk
 from tests.helpers.secrets import nothing_redacted
@@ -30,8 +30,8 @@ class NoSink:
 
 @pytest.fixture
 def outbox(desk: Desk) -> Outbox:
-    store = Store.create(MemoryKeyValue(), genesis.initial_rows(desk.genesis, CHART), ORIGIN, {})
-    note = PassedOverItem("bubble", "apollo", 7, "root", "422 too long")
+    store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(desk.genesis, CHART), ORIGIN, {})
+    note = OutboxSkippedItem("bubble", "apollo", 7, "root", "422 too long")
     store.commit(Applied(Position(1, 1, 1), notes=(note,)))
     made = Outbox(DecisionRecordSource(store, nothing_redacted), NoSink(), store)
     desk.providers = (made,)
@@ -75,13 +75,13 @@ async def test_a_retry_does_not_wait_for_the_end_of_a_pause_that_the_sink_asked_
 ) -> None:
     answers = [Reply(503, {"retry-after": "3600"}, b""), Reply(200, {}, b"")]
 
-    async def send(_: Call, __: float) -> Reply:
+    async def send(_: OutboundCall, __: float) -> Reply:
         return answers.pop(0)
 
-    desk.outbound_rules.allow(["sink.test:80"])
+    desk.outbound_rules.set_allowed_addresses(["sink.test:80"])
     desk.outbound_rules.closed = lambda project: None
-    outbound, call = Outbound(desk.outbound_rules, send), Call("bubble", "POST", NoSink.location)
-    with pytest.raises(Busy):
+    outbound, call = OutboundClient(desk.outbound_rules, send), OutboundCall("bubble", "POST", NoSink.location)
+    with pytest.raises(RemoteSystemBusy):
         await outbound.request(call)
     await ask.post("/admin/outbox-retry", desk.order("outbox-retry", to="bubble"))
     assert (await outbound.request(call)).status == 200

@@ -20,7 +20,7 @@ async def test_browsers_get_the_page_and_programs_an_error(ask: Caller) -> None:
 
 
 async def test_a_browser_runs_only_the_scripts_of_the_page(ask: Caller) -> None:
-    for path in page.PATHS:
+    for path in page.PAGE_PATHS:
         reply = await ask.get(path, headers=BROWSER)
         policy = dict(part.split(" ", 1) for part in reply.headers["Content-Security-Policy"].split("; "))
         assert policy["default-src"] == "'none'" and policy["script-src"] == policy["connect-src"] == "'self'"
@@ -29,14 +29,14 @@ async def test_a_browser_runs_only_the_scripts_of_the_page(ask: Caller) -> None:
 
 
 def test_every_file_that_the_page_names_is_served() -> None:
-    texts = [page.INDEX.decode(), *(data.decode() for data in page.FILES.values())]
+    texts = [page.INDEX_HTML.decode(), *(data.decode() for data in page.STATIC_FILES.values())]
     named = {f"/{path}" for text in texts for path in re.findall(r'(?:href|src)="(page/[^"]+)"', text)}
     named |= {f"/page/{path}" for text in texts for path in re.findall(r'from "\./([^"]+)"', text)}
-    assert named == set(page.FILES)
+    assert named == set(page.STATIC_FILES)
 
 
 def test_the_page_names_no_other_host_and_writes_no_markup() -> None:
-    for name, data in page.FILES.items():
+    for name, data in page.STATIC_FILES.items():
         text = data.decode().replace("http://www.w3.org/2000/svg", "")
         assert not re.search(r"https?://|innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b", text), name
 

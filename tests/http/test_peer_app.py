@@ -10,8 +10,8 @@ import aiohttp
 import msgspec
 import pytest
 
-from cluster.http.peer_app import CALLS, peer_app
-from cluster.network.outbound import Unreachable
+from cluster.http.peer_app import PEER_CALL_HANDLERS, build_peer_app
+from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import PeerCall
 from cluster.node.forwarder import SUBMIT, VOTES
 from cluster.raft.install import NEWEST, OFFER, PIECE
@@ -31,8 +31,8 @@ def papers(tmp_path_factory: pytest.TempPathFactory) -> Papers:
 
 
 async def test_only_members_are_served(desk: Desk) -> None:
-    async with served(peer_app(desk)) as url, aiohttp.ClientSession(url) as session:  # type: ignore[arg-type]
-        for call, _ in CALLS:
+    async with served(build_peer_app(desk)) as url, aiohttp.ClientSession(url) as session:  # type: ignore[arg-type]
+        for call, _ in PEER_CALL_HANDLERS:
             async with session.request("POST" if call.question else "GET", call.path, data=b"\xc0") as reply:
                 assert reply.status == 403 and (await reply.json())["code"] == "NOT_AUTHORISED", call.path
 
@@ -59,7 +59,7 @@ async def test_a_malformed_question_is_refused_as_a_whole(
 @pytest.mark.skipif(not ADDRESSES.exists() or f"{1:032x}" not in ADDRESSES.read_text(), reason="needs IPv6")
 async def test_a_member_may_have_an_ipv6_address(desk: Desk, papers: Papers) -> None:
     async with reached(desk, papers, host="::1") as way:
-        assert await SUBMIT.ask(way, "n2", []) == []
+        assert await SUBMIT.send_to_peer(way, "n2", []) == []
 
 
 async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: Desk, papers: Papers) -> None:
@@ -67,7 +67,7 @@ async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: De
     async with reached(desk, papers) as way:
         for stopping, kept in ((False, 1), (True, 0)):
             desk.stopping = stopping
-            assert await SUBMIT.ask(way, "n2", []) == []
+            assert await SUBMIT.send_to_peer(way, "n2", []) == []
             assert len(way._session.connector._conns) == kept  # type: ignore[union-attr]
 
 
@@ -76,15 +76,15 @@ async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
     lender.donor = SnapshotDonor("n2", shelf, ManualClock())
     [manifest] = shelf.manifests()
     async with reached(lender, papers) as way:
-        assert await NEWEST.ask(way, "n2", None) == manifest
-        assert await PIECE.ask(way, "n2", (7, "000001.sst", 0, 10)) is None
-        assert await OFFER.ask(way, "n2", 8) is None
-        offer = await OFFER.ask(way, "n2", 7)
+        assert await NEWEST.send_to_peer(way, "n2", None) == manifest
+        assert await PIECE.send_to_peer(way, "n2", (7, "000001.sst", 0, 10)) is None
+        assert await OFFER.send_to_peer(way, "n2", 8) is None
+        offer = await OFFER.send_to_peer(way, "n2", 7)
         assert offer is not None
         [file] = offer.files
         assert (offer.donor, offer.manifest, file.size) == ("n2", manifest, len(shelf.content))
-        pieces = [await PIECE.ask(way, "n2", (7, file.name, at, 300)) for at in range(0, file.size, 300)]
+        pieces = [await PIECE.send_to_peer(way, "n2", (7, file.name, at, 300)) for at in range(0, file.size, 300)]
         assert b"".join(filter(None, pieces)) == shelf.content
-        assert await PIECE.ask(way, "n2", (7, "../witness", 0, 10)) is None
-        with pytest.raises(Unreachable):
-            await NEWEST.ask(way, "n3", None)
+        assert await PIECE.send_to_peer(way, "n2", (7, "../witness", 0, 10)) is None
+        with pytest.raises(UnreachableError):
+            await NEWEST.send_to_peer(way, "n3", None)

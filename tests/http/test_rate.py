@@ -12,11 +12,11 @@ from aiohttp.test_utils import make_mocked_request
 from multidict import CIMultiDict
 
 from cluster.http import rate
-from cluster.http.rate import Buckets, RefusalDelay, client_address, network
-from cluster.http.request import NODE
+from cluster.http.rate import RefusalDelay, TokenBuckets, derive_rate_limit_key, get_client_address
+from cluster.http.request import NODE_APP_KEY
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
-from swoosh.outcome import Code, Unavailable, not_admitted
+from swoosh.outcome import Code, Unavailable, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller, Reply, Serve
@@ -28,41 +28,41 @@ def clock() -> ManualClock:
 
 
 def test_a_bucket_holds_the_tokens_of_one_second(clock: ManualClock) -> None:
-    buckets = Buckets(10, clock)
-    assert [buckets.take("a", 1) for _ in range(10)] == [0.0] * 10
-    assert buckets.take("a", 1) == pytest.approx(0.1)
-    assert buckets.take("b", 1) == 0.0
+    buckets = TokenBuckets(10, clock)
+    assert [buckets.take_tokens("a", 1) for _ in range(10)] == [0.0] * 10
+    assert buckets.take_tokens("a", 1) == pytest.approx(0.1)
+    assert buckets.take_tokens("b", 1) == 0.0
     clock.advance(0.3)
-    assert buckets.take("a", 3) == 0.0
-    assert buckets.take("a", 2) == pytest.approx(0.2)
+    assert buckets.take_tokens("a", 3) == 0.0
+    assert buckets.take_tokens("a", 2) == pytest.approx(0.2)
     clock.advance(3600)
-    assert buckets.take("a", 10) == 0.0
-    assert buckets.take("a", 1) > 0, "idle hours fill a bucket once"
+    assert buckets.take_tokens("a", 10) == 0.0
+    assert buckets.take_tokens("a", 1) > 0, "idle hours fill a bucket once"
 
 
 def test_a_full_bucket_accepts_a_larger_batch_and_then_needs_longer_to_refill(clock: ManualClock) -> None:
-    buckets = Buckets(10, clock)
-    assert buckets.take("a", 50) == 0.0
-    assert buckets.take("a", 1) == pytest.approx(4.1)
-    assert buckets.take("a", 50) == pytest.approx(5.0)
+    buckets = TokenBuckets(10, clock)
+    assert buckets.take_tokens("a", 50) == 0.0
+    assert buckets.take_tokens("a", 1) == pytest.approx(4.1)
+    assert buckets.take_tokens("a", 50) == pytest.approx(5.0)
     clock.advance(5)
-    assert buckets.take("a", 50) == 0.0
+    assert buckets.take_tokens("a", 50) == 0.0
 
 
 def test_a_rate_of_0_means_unlimited_and_stores_nothing(clock: ManualClock) -> None:
-    buckets = Buckets(0, clock)
-    assert buckets.take("a", 1_000_000) == 0.0
+    buckets = TokenBuckets(0, clock)
+    assert buckets.take_tokens("a", 1_000_000) == 0.0
     assert len(buckets) == 0
 
 
 def test_the_number_of_buckets_is_limited_and_the_busiest_are_kept(clock: ManualClock) -> None:
-    buckets = Buckets(1, clock)
-    for number in range(rate.KEYS_MAX + 100):
-        buckets.take(f"{number}", 1)
-        buckets.take("busy", 1)
-    assert len(buckets) == rate.KEYS_MAX
-    assert buckets.take("busy", 1) > 0
-    assert buckets.take("0", 1) == 0.0
+    buckets = TokenBuckets(1, clock)
+    for number in range(rate.BUCKETS_MAX + 100):
+        buckets.take_tokens(f"{number}", 1)
+        buckets.take_tokens("busy", 1)
+    assert len(buckets) == rate.BUCKETS_MAX
+    assert buckets.take_tokens("busy", 1) > 0
+    assert buckets.take_tokens("0", 1) == 0.0
 
 
 LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")
@@ -70,25 +70,27 @@ LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")
 
 def test_a_few_refusals_go_at_once_and_a_flood_waits_for_its(clock: ManualClock) -> None:
     refusal_delay, due = RefusalDelay(clock), clock.monotonic() + 10
-    pauses = [refusal_delay.pause([LIMITED], due) for _ in range(1_000)]
+    pauses = [refusal_delay.compute_delay_seconds([LIMITED], due) for _ in range(1_000)]
     assert pauses[:50] == pytest.approx([0.0] * 50, abs=1e-6)
     assert (pauses[99], pauses[299], pauses[-1]) == pytest.approx((1.0, 5.0, 10.0))
     clock.advance(11)
-    assert refusal_delay.pause([LIMITED] * 25, clock.monotonic() + 10) == 0.0, "a flood that is over leaves no debt"
-    assert refusal_delay.pause([LIMITED] * 50, clock.monotonic() + 10) == pytest.approx(0.5)
+    assert refusal_delay.compute_delay_seconds([LIMITED] * 25, clock.monotonic() + 10) == 0.0, (
+        "a flood that is over leaves no debt"
+    )
+    assert refusal_delay.compute_delay_seconds([LIMITED] * 50, clock.monotonic() + 10) == pytest.approx(0.5)
 
 
 def test_only_requests_that_are_turned_away_as_a_whole_are_held_back(clock: ManualClock) -> None:
     refusal_delay, due, overloaded = (
         RefusalDelay(clock),
         clock.monotonic() + 10,
-        not_admitted(Code.OVERLOADED, "2,000 wait"),
+        build_not_admitted(Code.OVERLOADED, "2,000 wait"),
     )
-    assert refusal_delay.pause([overloaded, LIMITED], due) == pytest.approx(1.0)
-    assert refusal_delay.pause([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
+    assert refusal_delay.compute_delay_seconds([overloaded, LIMITED], due) == pytest.approx(1.0)
+    assert refusal_delay.compute_delay_seconds([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
     assert (
-        refusal_delay.pause([overloaded, not_admitted(Code.NO_LEADER, "none")], due)
-        == refusal_delay.pause([], due)
+        refusal_delay.compute_delay_seconds([overloaded, build_not_admitted(Code.NO_LEADER, "none")], due)
+        == refusal_delay.compute_delay_seconds([], due)
         == 0.0
     )
 
@@ -104,10 +106,10 @@ def asked(
     """The address of a request that comes from `peer` with these lines of a header."""
     app = web.Application()
     config = SimpleNamespace(trusted_proxies=tuple(map(ip_network, trusted)))
-    app[NODE] = SimpleNamespace(config=config)  # type: ignore[misc]
+    app[NODE_APP_KEY] = SimpleNamespace(config=config)  # type: ignore[misc]
     transport = Mock(**{"get_extra_info.side_effect": lambda name: (peer, 1) if peer and name == "peername" else None})
     headers = CIMultiDict([(header, line) for line in forwarded])
-    return client_address(make_mocked_request("GET", "/", headers, app=app, transport=transport))
+    return get_client_address(make_mocked_request("GET", "/", headers, app=app, transport=transport))
 
 
 @pytest.mark.parametrize(
@@ -163,7 +165,7 @@ def test_only_addresses_added_by_trusted_proxies_identify_the_caller(
     ],
 )
 def test_all_ipv6_addresses_of_a_network_count_as_one_caller(address: str, caller: str) -> None:
-    assert network(address) == caller
+    assert derive_rate_limit_key(address) == caller
 
 
 # --- over HTTP --------------------------------------------------------------------------------------------------------
@@ -241,14 +243,14 @@ async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signe
 async def test_a_flood_waits_for_its_refusals(
     clock: ManualClock, serve: Serve, monkeypatch: pytest.MonkeyPatch, limit: str, path: str
 ) -> None:
-    pauses, pause = [], RefusalDelay.pause
+    pauses, pause = [], RefusalDelay.compute_delay_seconds
 
     def noted(*given: Any) -> float:
         pauses.append(pause(*given))
         return pauses[-1]
 
-    monkeypatch.setattr(RefusalDelay, "pause", noted)
-    monkeypatch.setattr(rate, "REFUSALS_PER_SECOND", 1)
+    monkeypatch.setattr(RefusalDelay, "compute_delay_seconds", noted)
+    monkeypatch.setattr(rate, "UNDELAYED_REFUSALS_PER_SECOND", 1)
     limits: dict[str, Any] = {limit: 1}
     desk = Desk(clock=clock, **limits)
     ask = await serve(desk)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from cluster.config.node import NO_READER
+from cluster.config.node import UNMATCHABLE_READ_TOKENS
 from cluster.http import records
 from cluster.http.members import MemberReports
 from cluster.http.read_throttle import READS_PER_ITERATION
@@ -17,9 +17,9 @@ from cluster.node.look_back import LATEST, PastState
 from cluster.storage import store
 from cluster.storage.history import LogMark
 from swoosh import limits, state
-from swoosh.hashing import PREFIX
+from swoosh.hashing import HASH_PREFIX
 from swoosh.merkle import MerkleMap
-from swoosh.outcome import Change, Code, Refused, not_admitted
+from swoosh.outcome import Code, FieldChange, Refused, build_not_admitted
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.read_stand_ins import Patient, Remembers
@@ -42,7 +42,7 @@ async def test_a_large_state_is_written_in_slices(serve: Serve, monkeypatch: pyt
     desk = Desk(clock=clock)
     ask = await serve(desk)
     tasks = MerkleMap({f"task-{number}": state.Task(f"café {number}") for number in range(limits.TASKS_MAX)})
-    large = state.new_project("large", state.ProjectRegions(execution=state.Execution(tasks=tasks)))
+    large = state.build_new_project("large", state.ProjectRegions(execution=state.Execution(tasks=tasks)))
     monkeypatch.setattr(desk.machine, "project", lambda project_id: large)
     reply = await ask.get("/state?project=large&projection=Execution,Control")
     assert reply.headers["ETag"] == f'W/"{large.state_hash}"' and reply.body["state_hash"] == large.state_hash
@@ -116,7 +116,7 @@ async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) ->
             self, project: str, upto: LogMark, deadline: float, *, since: LogMark, steps_max: int
         ) -> PastState:
             self.asked += [since, upto]
-            signer, change = KEYS["operator"].principal, Change("Pause.Phase", "RUNNING", "PAUSED")
+            signer, change = KEYS["operator"].principal, FieldChange("Pause.Phase", "RUNNING", "PAUSED")
             step = ReplayedStep(2, 1, "CONTROL_PAUSED", signer, "", "2026-01-01T00:00:00.000+00:00#0", (change,))
             return PastState(2, None, [step][:steps_max])
 
@@ -141,7 +141,7 @@ async def test_a_local_read_says_its_age_and_may_be_too_old(desk: Desk, ask: Cal
     "path", ["/state", "/projects", "/wal", "/decisions", "/decisions/" + "0" * 64, "/transitions/k", "/watch"]
 )
 async def test_a_read_that_cannot_be_linearizable_is_503(desk: Desk, ask: Caller, path: str) -> None:
-    desk.unreadable = not_admitted(Code.NO_LEADER, "election")
+    desk.unreadable = build_not_admitted(Code.NO_LEADER, "election")
     reply = await ask.get(path)
     assert (reply.status, reply.body["code"]) == (503, "NO_LEADER") and reply.headers["Retry-After"]
 
@@ -249,17 +249,17 @@ async def test_decisions_are_found_by_project_and_by_id(desk: Desk, ask: Caller)
     accepted = await a_history(desk, ask)
     listed = (await ask.get("/decisions?project=@cluster")).body["records"]
     assert [record["dr_id"] for record in listed] == [each["decision"] for each in accepted]
-    for spelling in (str(accepted[0]["decision"]), str(accepted[0]["decision"]).removeprefix(PREFIX)):
+    for spelling in (str(accepted[0]["decision"]), str(accepted[0]["decision"]).removeprefix(HASH_PREFIX)):
         found = await ask.get(f"/decisions/{spelling}")
         assert found.status == 200 and found.body == listed[0]
 
 
 async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
     async def others(member_reports: MemberReports, call: object, question: str) -> list[list[bytes]]:
-        assert (call, question) == (records.REJECTIONS, "limit=3&everywhere=true")
+        assert (call, question) == (records.REJECTIONS_CALL, "limit=3&everywhere=true")
         return [[b'{"at":9,"project":"b"}', b'{"at":7,"project":"d"}'], []]
 
-    monkeypatch.setattr(MemberReports, "others", others)
+    monkeypatch.setattr(MemberReports, "ask_other_members", others)
     monkeypatch.setattr(desk.store, "rejections", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']])
     found = (await ask.get("/rejections?limit=3&everywhere=true")).body["rejections"]
     assert [each["project"] for each in found] == ["b", "c", "d"]
@@ -316,7 +316,7 @@ async def test_reads_may_need_a_token_but_not_probes_and_writes(serve: Serve) ->
 
 @pytest.mark.parametrize("sent", [{}, {"Authorization": "Bearer"}, {"Authorization": "Bearer \t"}])
 async def test_a_node_whose_file_has_no_token_refuses_reads(serve: Serve, sent: dict[str, str]) -> None:
-    ask = await serve(Desk(read_tokens=NO_READER))
+    ask = await serve(Desk(read_tokens=UNMATCHABLE_READ_TOKENS))
     assert (await ask.get("/state", headers=sent)).status == 401
 
 

@@ -75,7 +75,7 @@ async def test_a_stream_has_a_gap_for_removed_records_and_goes_on(desk, ask, que
 
 
 async def test_records_that_are_removed_during_a_replay_are_a_gap_too(desk, monkeypatch):
-    monkeypatch.setattr(watch, "REPLAY_SLICE", 2)
+    monkeypatch.setattr(watch, "REPLAY_BATCH_RECORDS", 2)
     written = []
 
     async def write(data):
@@ -83,7 +83,7 @@ async def test_records_that_are_removed_during_a_replay_are_a_gap_too(desk, monk
         if len(written) == 1:
             desk.removes("atlas", 5)
 
-    assert await watch._replay(SimpleNamespace(write=write), desk, "atlas", 0) == 9
+    assert await watch._replay_stored_events(SimpleNamespace(write=write), desk, "atlas", 0) == 9
     events = [json.loads(line[6:]) for line in b"".join(written).splitlines() if line.startswith(b"data: ")]
     told = [each.get("seq") or each["do"] for each in events]
     assert told == [1, 2, "read /state again; records 3 to 5 were removed", 6, 7, 8, 9]
@@ -100,7 +100,7 @@ async def test_the_newest_events_have_nothing_of_an_erased_project(desk, ask):
 
 
 async def test_the_sdk_raises_at_a_gap_unless_it_is_to_skip_it(desk, ask, monkeypatch):
-    monkeypatch.setattr(sdk, "_WAL_PAGE", 2)
+    monkeypatch.setattr(sdk, "_WAL_PAGE_SIZE", 2)
     async with Client(ask.base) as client:
         strict, skipping = client.wal("atlas"), client.wal("atlas", skip_removed=True)
         for records in (strict, skipping):
@@ -117,7 +117,7 @@ async def test_the_sdk_raises_at_a_gap_unless_it_is_to_skip_it(desk, ask, monkey
 
 
 async def test_the_checker_gets_the_records_after_the_last_gap(desk, ask, monkeypatch):
-    monkeypatch.setattr(recording, "PAGE", 2)
+    monkeypatch.setattr(recording, "RECORDS_PER_PAGE", 2)
     read = desk.store.wal
 
     def read_and_remove(project, start, limit):
@@ -128,5 +128,5 @@ async def test_the_checker_gets_the_records_after_the_last_gap(desk, ask, monkey
         return records
 
     monkeypatch.setattr(desk.store, "wal", read_and_remove)
-    exported = await recording.exported(ask.base, 0, ["atlas"])
+    exported = await recording.fetch_node_records(ask.base, 0, ["atlas"])
     assert [json.loads(line)["seq"] for line in exported["atlas"].splitlines()] == [6, 7, 8, 9]

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from cluster.http.request_admission import SLICE_SECONDS, RequestAdmission, claimed_caller
-from cluster.runtime.clock import Handle, ManualClock
+from cluster.http.request_admission import TIME_SLICE_SECONDS, RequestAdmission, extract_claimed_caller
+from cluster.runtime.clock import ManualClock, TimerHandle
 
 
 class Busy(ManualClock):
@@ -18,7 +18,7 @@ class Busy(ManualClock):
     def monotonic(self) -> float:
         return self.now
 
-    def call_later(self, seconds: float, callback: Callable[[], None]) -> Handle:
+    def call_later(self, seconds: float, callback: Callable[[], None]) -> TimerHandle:
         self.due.append(callback)
         return super().call_later(seconds, callback)
 
@@ -30,9 +30,9 @@ def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None
     def come(name: str, signer: str) -> None:
         def reading() -> None:
             read.append(name)
-            clock.now += SLICE_SECONDS / 2
+            clock.now += TIME_SLICE_SECONDS / 2
 
-        admission.enter("192.0.2.1", b'{"signer": "%s"}' % signer.encode(), reading)
+        admission.start_or_enqueue("192.0.2.1", b'{"signer": "%s"}' % signer.encode(), reading)
 
     for number in range(5):
         come(f"flood {number}", "pam")
@@ -51,10 +51,10 @@ def test_the_number_of_waiting_writes_is_reported():
     admission = RequestAdmission(clock, reported.append)
 
     def use_up_the_slice():
-        clock.now += SLICE_SECONDS
+        clock.now += TIME_SLICE_SECONDS
 
     for request in (b"POST /transition", b"POST /transition", b"GET /state", b"POST /api/v1/tasks/ingest"):
-        admission.enter("192.0.2.1", request, use_up_the_slice)
+        admission.start_or_enqueue("192.0.2.1", request, use_up_the_slice)
     while clock.due:
         clock.due.pop()()
     assert reported == [1, 2, 1, 0]
@@ -62,4 +62,4 @@ def test_the_number_of_waiting_writes_is_reported():
 
 def test_only_a_name_that_a_signer_can_have_is_kept() -> None:
     requests = [b'{"signer": "%s"}' % (b"x" * length) for length in (200, 201)]
-    assert [claimed_caller(request, "192.0.2.1") for request in requests] == ["x" * 200, "192.0.2.1"]
+    assert [extract_claimed_caller(request, "192.0.2.1") for request in requests] == ["x" * 200, "192.0.2.1"]

@@ -18,15 +18,15 @@ V1_TEXTS = {
 
 @pytest.mark.parametrize("code", Code)
 def test_every_code_has_a_status_a_text_and_advice(code: Code) -> None:
-    status, body = responses.document(Refused(code, ("because",)))
+    status, body = responses.build_status_and_body(Refused(code, ("because",)))
     assert status in {400, 401, 403, 404, 408, 410, 413, 415, 429, 500, 501, 503}
-    assert body["error"] == f"{responses.PHRASES[code]}: because"
+    assert body["error"] == f"{responses.ERROR_PHRASE_BY_CODE[code]}: because"
     assert body["help"] == ADVICE[code].do and body["retryable"] is ADVICE[code].retryable
 
 
 @pytest.mark.parametrize(("code", "text"), V1_TEXTS.items())
 def test_refusals_have_the_texts_of_v1(code: Code, text: str) -> None:
-    assert responses.document(Refused(code, ()))[1]["error"] == text
+    assert responses.build_status_and_body(Refused(code, ()))[1]["error"] == text
 
 
 def test_only_a_bug_is_a_500() -> None:
@@ -34,8 +34,8 @@ def test_only_a_bug_is_a_500() -> None:
 
 
 def test_the_guard_families_of_v1_are_guards_of_some_chart() -> None:
-    named = set().union(*responses._GUARDS_V1.values())
-    assert named <= set().union(*(chart.names()["guard"] for chart in packaged_chart().every()))
+    named = set().union(*responses._V1_GUARD_FAMILIES.values())
+    assert named <= set().union(*(chart.collect_rule_names()["guard"] for chart in packaged_chart().list_all_charts()))
 
 
 @pytest.mark.parametrize(
@@ -51,10 +51,10 @@ def test_the_guard_families_of_v1_are_guards_of_some_chart() -> None:
     ],
 )
 def test_a_refusing_guard_turns_its_family_false(guard: str, family: str) -> None:
-    booleans = responses.guards_v1((GuardOutcome("authorised", True), GuardOutcome(guard, False, ("no",))))
+    booleans = responses.compute_v1_guard_flags((GuardOutcome("authorised", True), GuardOutcome(guard, False, ("no",))))
     assert [name for name, holds in booleans.items() if not holds] == [family]
 
 
 def test_a_closed_gate_turns_its_family_false() -> None:
-    assert responses.guards_v1((), Code.NOT_LICENSED)["LicenseOK"] is False
-    assert responses.guards_v1((), Code.QUARANTINED)["PolicyOK"] is False
+    assert responses.compute_v1_guard_flags((), Code.NOT_LICENSED)["LicenseOK"] is False
+    assert responses.compute_v1_guard_flags((), Code.QUARANTINED)["PolicyOK"] is False

@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from cluster.shhh.policy import decode
+from cluster.shhh.policy import decode_policy
 from cluster.storage.kv import Family
 from swoosh import signing
 from swoosh.entry import ProposalItem
 from swoosh.hashing import digest
-from swoosh.outcome import Code, Refused, not_admitted
+from swoosh.outcome import Code, Refused, build_not_admitted
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.secrets import A20, CANARY, OPENAI
 from tests.http.conftest import Caller, Serve
@@ -214,7 +214,7 @@ async def test_a_signed_batch_with_secrets_is_refused_and_quarantines_their_proj
         return desk.draft("INGESTION_SOURCES_RESOLVED", "k", project=project, inputs={"sources": [brief]})
 
     proposals = [member("apollo", CANARY), member("gemini", "fine"), member("mercury", f"api_key={A20}")]
-    signature = KEYS["proposer"].sign(signing.batch_preimage(proposals, desk.cluster_id))
+    signature = KEYS["proposer"].sign(signing.build_batch_preimage(proposals, desk.cluster_id))
     batch = {"proposals": proposals, "signer": KEYS["proposer"].principal, "signature": signature}
     reply = await ask.post("/transitions", batch)
     assert (reply.status, reply.body["code"]) == (400, "QUARANTINED")
@@ -250,7 +250,7 @@ async def test_a_command_with_a_secret_is_refused_without_a_quarantine(desk: Des
 
 async def test_a_request_with_a_finding_to_redact_is_accepted(serve: Serve) -> None:
     document = {"version": "2", "verdicts": [{"rule": "openai-secret", "verdict": "redact"}]}
-    desk = Desk(policy=decode(document))
+    desk = Desk(policy=decode_policy(document))
     ask = await serve(desk)
     draft = desk.draft("PROJECT_CREATED", "c", project="apollo", inputs={"brief": f"deploy with {OPENAI}"})
     assert (await ask.post("/transition", desk.signed(draft))).status == 200
@@ -259,7 +259,7 @@ async def test_a_request_with_a_finding_to_redact_is_accepted(serve: Serve) -> N
 
 @pytest.mark.usefixtures("apollo")
 async def test_a_request_is_refused_even_if_its_breach_cannot_be_recorded(desk: Desk, ask: Caller) -> None:
-    desk.instead = lambda items: [not_admitted(Code.NO_LEADER, "no leader is known")] * len(items)
+    desk.instead = lambda items: [build_not_admitted(Code.NO_LEADER, "no leader is known")] * len(items)
     reply = await ask.post("/transition", sources(desk, CANARY))
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "NO_LEADER", False)
     desk.instead = None

@@ -51,6 +51,6 @@ async def test_a_reader_shares_only_what_it_may_read(serve: Serve) -> None:
 async def test_few_answers_are_kept(desk: Desk, ask: Caller) -> None:
     assert await total(ask, **SHARING) == 1
     await ask.post("/transition", desk.created("apollo"))
-    for number in range(shared_answers.ANSWERS_MAX):
+    for number in range(shared_answers.CACHED_RESPONSES_MAX):
         await total(ask, f"{PROJECTS}&search={number}", **SHARING)
     assert await total(ask, **SHARING) == 2

@@ -8,9 +8,9 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from msgspec.structs import replace
 
-from cluster.config.file import Http
+from cluster.config.file import HttpSection
 from cluster.http.fast_path import FastPath
-from cluster.http.request import Limits
+from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import secret_files
 from tests.helpers.caller_tls import Authority, certificate_of
@@ -55,8 +55,8 @@ async def shown(listener, authority):
 
 @on_both_loops
 def test_one_port_gives_the_same_answers_with_and_without_tls_on_both_paths(run, authority, monkeypatch):
-    fast, answer = [], FastPath.answer
-    monkeypatch.setattr(FastPath, "answer", lambda *given: fast.append(given[-1]) or answer(*given))
+    fast, answer = [], FastPath.serve_request
+    monkeypatch.setattr(FastPath, "serve_request", lambda *given: fast.append(given[-1]) or answer(*given))
 
     async def answers():
         async with port_of(Desk(), certificate=certificate_of(authority)) as listener:
@@ -82,7 +82,7 @@ async def test_plain_http_can_be_refused_with_advice(authority, plain_http, stat
         assert got == status and (b"use https://" in body) == (status == 400)
         async with connection(listener, authority.context()) as stream:
             assert (await ask(stream, LIVE))[0] == 200
-        assert type(listener._plain_connection("192.0.2.7")).__name__ == "_NeedsTls"
+        assert type(listener._create_plaintext_protocol("192.0.2.7")).__name__ == "_NeedsTls"
 
 
 @on_both_loops
@@ -90,7 +90,7 @@ async def test_plain_http_can_be_refused_with_advice(authority, plain_http, stat
 def test_connections_that_never_begin_keep_nobody_out(run, authority, sent):
     async def check():
         async with (
-            port_of(Desk(), Limits(connections=2), certificate=certificate_of(authority)) as listener,
+            port_of(Desk(), ListenerLimits(connections=2), certificate=certificate_of(authority)) as listener,
             connection(listener) as (oldest, first),
             connection(listener) as (other, second),
         ):
@@ -152,10 +152,10 @@ async def test_a_bad_renewal_keeps_the_old_certificate_until_it_is_corrected(aut
         before = await shown(listener, authority)
         spoil(authority)
         certificate.watch.look()
-        assert reason in certificate.watch.trouble and await shown(listener, authority) == before
+        assert reason in certificate.watch.reload_problem and await shown(listener, authority) == before
         corrected = authority.issue()
         certificate.watch.look()
-        assert certificate.watch.trouble is None and await shown(listener, authority) == corrected
+        assert certificate.watch.reload_problem is None and await shown(listener, authority) == corrected
 
 
 @pytest.mark.parametrize(("days", "quiet_for"), [(400, 369), (90, 67), (6, 4)])
@@ -163,21 +163,21 @@ def test_the_warning_comes_after_a_renewal_was_due(authority, days, quiet_for):
     authority.issue(begins=0, ends=days)
     clock = ManualClock(SystemClock().wall_us() + quiet_for * DAY_US)
     certificate = certificate_of(authority, clock)
-    assert certificate.trouble() is None
-    clock.set_wall(clock.wall_us() + DAY_US + 1_000_000)
-    assert "expires on" in certificate.trouble()
-    clock.set_wall(clock.wall_us() + 31 * DAY_US)
-    assert "expired on" in certificate_of(authority, clock).trouble(), "a node starts all the same"
+    assert certificate.describe_problem() is None
+    clock.set_wall_time_us(clock.wall_us() + DAY_US + 1_000_000)
+    assert "expires on" in certificate.describe_problem()
+    clock.set_wall_time_us(clock.wall_us() + 31 * DAY_US)
+    assert "expired on" in certificate_of(authority, clock).describe_problem(), "a node starts all the same"
 
 
 def test_the_key_may_be_sealed(authority):
-    identity, recipient = secret_files.new_identity()
-    secret_files.write_private(authority.file.with_name("age.key"), identity)
-    authority.key.write_bytes(secret_files.seal(authority.key.read_bytes(), [recipient]))
-    assert certificate_of(authority).trouble() is None
+    identity, recipient = secret_files.generate_identity()
+    secret_files.write_private_file(authority.file.with_name("age.key"), identity)
+    authority.key.write_bytes(secret_files.encrypt_for_recipients(authority.key.read_bytes(), [recipient]))
+    assert certificate_of(authority).describe_problem() is None
 
 
 @pytest.mark.parametrize("keys", [{"tls_key": "k"}, {"tls_certificate": "c"}, {"plain_http": "nobody"}])
 def test_half_a_configuration_is_refused(keys):
-    [fault] = Http(":8080", **keys).faults()
+    [fault] = HttpSection(":8080", **keys).faults()
     assert "http.tls_certificate and http.tls_key" in fault

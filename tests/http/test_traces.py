@@ -6,9 +6,9 @@ import pytest
 from opentelemetry.sdk.trace import ReadableSpan
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from cluster.telemetry.traces import Traces
+from cluster.telemetry.traces import TransitionTracer
 from swoosh.entry import ProposalItem
-from swoosh.hashing import PREFIX
+from swoosh.hashing import HASH_PREFIX
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.raw_requests import ORDINARY, Line, request
@@ -22,7 +22,7 @@ class Spans:
 
     def __init__(self, desk: Desk) -> None:
         self.memory = InMemorySpanExporter()
-        self.traces = Traces("n1", KEYS["node"].principal, desk.clock, self.memory)
+        self.traces = TransitionTracer("n1", KEYS["node"].principal, desk.clock, self.memory)
 
     def sent(self) -> tuple[ReadableSpan, ...]:
         self.traces.close()
@@ -49,7 +49,7 @@ async def test_a_span_has_the_guards_and_evidence_and_belongs_to_the_callers_tra
     [span] = spans.sent()
     assert span.name == "PROJECT_CREATED" and span.context is not None and span.parent is not None
     assert (f"{span.context.trace_id:032x}", f"{span.parent.span_id:016x}") == (TRACE, PARENT)
-    assert f"{span.context.span_id:016x}" == accepted["record_hash"].removeprefix(PREFIX)[-16:]
+    assert f"{span.context.span_id:016x}" == accepted["record_hash"].removeprefix(HASH_PREFIX)[-16:]
     shown = dict(span.attributes or {})
     assert shown["swoosh.project"] == "apollo" and shown["swoosh.evidence"] == tuple(body["evidence"])
     assert shown["swoosh.state_post_hash"] == accepted["state_post_hash"]

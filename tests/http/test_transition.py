@@ -178,7 +178,7 @@ async def test_headers_agree_with_the_answer_if_this_node_is_behind(
         assert reply.headers["X-Swoosh-State-Hash"] == reply.body["state_hash"] != ""
         assert reply.headers["X-Swoosh-Index"] == str(reply.body["index"])
     refused = Refused(Code.STALE_STATE, ("it moved on",), head="the head it was judged on")
-    assert responses.headers(refused)["X-Swoosh-State-Hash"] == "the head it was judged on"
+    assert responses.build_outcome_headers(refused)["X-Swoosh-State-Hash"] == "the head it was judged on"
 
 
 async def test_a_caller_may_ask_for_its_turn(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:

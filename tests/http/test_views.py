@@ -5,16 +5,16 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.views.cards import Action
-from cluster.agents.policy.views.slices import at_once
+from cluster.agents.policy.views.cards import PageActionName
+from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.http import board_metrics
 from cluster.node import boards
 from cluster.node.boards import IndexedBoards
 from swoosh import state
 from swoosh.client.task_index import IndexedTasks
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.merkle import MerkleMap
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.http.read_stand_ins import Patient, Remembers
 
@@ -88,7 +88,7 @@ async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(des
     for transition, inputs in map(STEPS.get, story.split()):
         desk.does(project, transition, {"task": "parser", **inputs})
     accepted = set()
-    for action in STEPS.keys() & set(Action):
+    for action in STEPS.keys() & set(PageActionName):
         transition, inputs = STEPS[action]
         more = {"project": project, "inputs": {"task": "parser", **inputs}, "hlc": desk.now_hlc(ahead_ms=100)}
         reply = await ask.post(
@@ -125,7 +125,7 @@ async def test_faults_of_a_request_are_refused_like_those_of_other_reads(ask, pr
 
 
 async def test_views_need_a_token_and_a_leader_where_other_reads_do(serve):
-    desk = Desk(read_tokens=("sesame",), unreadable=not_admitted(Code.NO_LEADER, "election"))
+    desk = Desk(read_tokens=("sesame",), unreadable=build_not_admitted(Code.NO_LEADER, "election"))
     ask = await serve(desk)
     for path in ("/view/session", *VIEWS):
         assert (await ask.get(path)).status == 401
@@ -175,7 +175,7 @@ async def test_metrics_show_usage_budgets_and_the_queue(desk, ask, project):
 
 
 async def test_metrics_name_few_projects_and_none_without_a_token(desk, ask, project, monkeypatch):
-    monkeypatch.setattr(board_metrics, "PROJECTS_MAX", 1)
+    monkeypatch.setattr(board_metrics, "MEASURED_PROJECTS_MAX", 1)
     desk.begins("apollo")
     desk.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
     desk.config.read_tokens = ("sesame",)
@@ -212,8 +212,8 @@ def test_the_index_is_right_whichever_versions_came_before(desk, monkeypatch):
     indexed, project = IndexedBoards(), desk.machine.project("default")
     for tasks in (first, second, first, {}, second):
         regions = replace(project.regions, tasks=state.Tasks(entries=MerkleMap(tasks)))
-        board = at_once(indexed.build_snapshot(replace(project, regions=regions))).board
-        expected = Seen(board.rules, IndexedTasks.of(tasks))
+        board = run_without_pauses(indexed.build_snapshot(replace(project, regions=regions))).board
+        expected = BoardSnapshot(board.rules, IndexedTasks.from_tasks(tasks))
         assert (list(board.tasks), board.ready, board.totals.finished) == (
             list(tasks),
             expected.ready,

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from cluster.http import watch
-from cluster.http.request import Limits
+from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from swoosh.machine import Applied, Position
 from swoosh.wal import WalRecord
@@ -73,18 +73,21 @@ async def test_a_sampling_watcher_gets_the_newest_events_past_ones_too(desk: Des
 
 
 async def test_a_sampling_watcher_is_served_at_intervals_and_never_falls_behind() -> None:
-    clock, events = ManualClock(), [watch.Event("p", 1, seq, b"") for seq in range(watch.EVENTS_HELD * 2)]
-    onlooker = watch.SamplingWatcher(watch.Recent("p", events[:3]), 2)
-    assert await onlooker.next(clock, 0.0) == events[1:3]
-    following = asyncio.ensure_future(onlooker.next(clock, 0.0))
+    clock, events = (
+        ManualClock(),
+        [watch.TransitionEvent("p", 1, seq, b"") for seq in range(watch.QUEUED_EVENTS_MAX * 2)],
+    )
+    onlooker = watch.SamplingWatcher(watch.RecentEvents("p", events[:3]), 2)
+    assert await onlooker.wait_for_events(clock, 0.0) == events[1:3]
+    following = asyncio.ensure_future(onlooker.wait_for_events(clock, 0.0))
     await asyncio.sleep(0)
-    onlooker.see(events)
+    onlooker.add_events(events)
     assert not following.done() and not onlooker.over
-    clock.advance(watch.SAMPLE_SECONDS)
+    clock.advance(watch.SAMPLE_INTERVAL_SECONDS)
     assert await following == events[-2:]
-    following = asyncio.ensure_future(onlooker.next(clock, 0.0))
+    following = asyncio.ensure_future(onlooker.wait_for_events(clock, 0.0))
     await asyncio.sleep(0)
-    onlooker.end()
+    onlooker.end_stream()
     assert await following == [], "a stopping node does not wait for it"
 
 
@@ -132,7 +135,7 @@ async def test_a_restored_cluster_does_not_resume_streams_of_the_earlier_one(des
 
 
 async def test_the_number_of_streams_is_limited(desk: Desk, serve: Serve) -> None:
-    ask = await serve(desk, Limits(watchers=1))
+    ask = await serve(desk, ListenerLimits(watchers=1))
     async with watching(ask):
         refused = await ask.get("/watch")
         assert (refused.status, refused.body["code"]) == (503, "OVERLOADED")
@@ -178,10 +181,10 @@ async def test_a_node_that_is_cut_off_ends_its_streams(serve: Serve) -> None:
 
 
 async def test_a_stream_ends_if_its_reader_falls_behind(desk: Desk) -> None:
-    watcher = watch.Watcher("default")
-    event = watch.Event("default", 1, 1, b"{}")
-    watcher._events.extend([event] * (watch.EVENTS_HELD + 1))
-    desk.on_applied.append(lambda applied: watcher.see([]))
+    watcher = watch.EventWatcher("default")
+    event = watch.TransitionEvent("default", 1, 1, b"{}")
+    watcher._events.extend([event] * (watch.QUEUED_EVENTS_MAX + 1))
+    desk.on_applied.append(lambda applied: watcher.add_events([]))
     settings(desk, 9)
     assert watcher.over
 
@@ -196,7 +199,7 @@ async def test_a_stream_ends_if_its_reader_does_not_read(serve: Serve) -> None:
         for listener in desk.on_applied:
             listener(big)
         while "swoosh_http_watchers 0.0" not in (await ask.get("/metrics")).text:
-            desk.clock.advance(Limits().unread)  # type: ignore[attr-defined]
+            desk.clock.advance(ListenerLimits().unread)  # type: ignore[attr-defined]
 
 
 RECORD = WalRecord(2, 1, 1, "p", "meta", "a", "PROJECT_CREATED", "i", "s", "", "k", "h", "", (), (), 1, {}, "b", "")

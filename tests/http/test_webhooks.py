@@ -10,12 +10,12 @@ import pytest
 
 from cluster.agents.forges.webhooks import GitHubWebhooks
 from cluster.http.whoosh import webhooks
-from cluster.network.repositories import place
+from cluster.network.repositories import normalize_repository_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.secret_files import Secret
+from cluster.security.secret_files import SecretString
 from swoosh import limits
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
 from tests.http.conftest import Serve
@@ -237,7 +237,7 @@ async def test_a_repeated_delivery_changes_nothing(site: Site, forge: str) -> No
 
 
 async def test_an_older_statechart_has_no_board(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(webhooks, "_has_board", lambda _: False)
+    monkeypatch.setattr(webhooks, "_chart_supports_issue_tasks", lambda _: False)
     issue = Issue("gitea", "mona", "bzzz-task")
     assert (await site.hears("gitea", issue.opened())).body["sources"], "the content has its source all the same"
     assert (await site.hears("gitea", issue.closed("mona"))).body["ignored"] is True
@@ -268,27 +268,27 @@ async def test_an_event_that_comes_without_a_leader_is_decided_later(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Gitea does not send it again."""
-    monkeypatch.setattr(webhooks, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 0.05)
+    monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey").opened()
-    site.desk.unreadable = not_admitted(Code.NO_LEADER, "no leader is known")
+    site.desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
     reply = await site.hears("gitea", brief)
     assert (reply.status, "goes on with the event" in reply.body["reason"]) == (202, True)
     assert site.desk.machine.project("chorus.atlas-12") is None
     site.desk.unreadable = None
     await asyncio.gather(*site.desk.background)
     assert site.desk.machine.project("chorus.atlas-12") is not None
-    monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 10.0)
+    monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 10.0)
     assert (await site.hears("gitea", brief)).body["duplicate"] is True
 
 
 async def test_the_events_of_an_issue_are_decided_in_the_order_in_which_they_came(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(webhooks, "RETRY_SECONDS", 0.1)
-    monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 0.05)
+    monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.1)
+    monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     issue = Issue("github", "stranger")
-    site.desk.unreadable = not_admitted(Code.NO_LEADER, "no leader is known")
+    site.desk.unreadable = build_not_admitted(Code.NO_LEADER, "no leader is known")
     assert (await site.hears("github", issue.labelled("mona"))).status == 202
     site.desk.unreadable = None
     await site.hears("github", issue.closed("mona"))
@@ -326,9 +326,9 @@ async def test_an_open_task_follows_the_labels_of_its_issue(site: Site, forge: s
     ],
 )
 def test_a_repository_is_the_same_however_it_is_spelled(address: str) -> None:
-    assert place(address) == "git.example/chorus/atlas"
+    assert normalize_repository_address(address) == "git.example/chorus/atlas"
     for other in ("https://git.example/chorus/atlas2", "file:///srv/chorus/atlas", "https://[bad", "atlas"):
-        assert place(other) != place(address)
+        assert normalize_repository_address(other) != normalize_repository_address(address)
 
 
 async def test_a_webhook_may_name_its_project(site: Site) -> None:
@@ -377,8 +377,8 @@ def test_github_gives_an_example_of_its_signature() -> None:
     digits = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
     seal = GitHubWebhooks().make_verifier("It's a Secret to Everybody", {"X-Hub-Signature-256": f"sha256={digits}"})
     for piece in (b"Hello, ", b"World!"):
-        seal.take(piece)
-    assert seal.holds()
+        seal.add_body_chunk(piece)
+    assert seal.is_valid()
 
 
 @every_forge
@@ -397,7 +397,7 @@ async def test_a_node_without_a_secret_takes_no_webhook(serve: Serve, forge: str
 
 async def test_gitlab_may_sign_with_a_signing_token(serve: Serve) -> None:
     key = b"k" * 32
-    desk = Desk(issues=IssueSettings(gitlab_secret=Secret(f"whsec_{b64encode(key).decode()}"), authors=("lena",)))
+    desk = Desk(issues=IssueSettings(gitlab_secret=SecretString(f"whsec_{b64encode(key).decode()}"), authors=("lena",)))
     desk.begins("gitlab", repository="https://gitlab.example/chorus/atlas")
     ask, body = await serve(desk), json.dumps(Issue("gitlab", "lena").opened()).encode()
     for secret, status in ((b"x" * 32, 401), (key, 200), (key, 200)):
@@ -407,7 +407,9 @@ async def test_gitlab_may_sign_with_a_signing_token(serve: Serve) -> None:
 
 
 async def test_both_secrets_of_gitea_count(serve: Serve) -> None:
-    ask = await serve(Desk(whoosh=WhooshSettings(gitea_secret=Secret("older")), issues=IssueSettings(**SECRET_KEYS)))
+    ask = await serve(
+        Desk(whoosh=WhooshSettings(gitea_secret=SecretString("older")), issues=IssueSettings(**SECRET_KEYS))
+    )
     for secret in ("older", SECRETS["gitea"]):
         body, headers = delivery("gitea", Issue("gitea").opened(), secret=secret)
         assert (await ask.post("/webhooks/gitea", body, headers=headers)).status == 200

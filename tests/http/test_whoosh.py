@@ -11,7 +11,7 @@ import aiohttp
 import pytest
 
 from cluster.http.whoosh import councils, results
-from cluster.http.whoosh.unserved import ROUTES
+from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.node.automatic_proposals import AutomaticProposals
 from cluster.providers import lenient
 from cluster.providers.provider import Leadership
@@ -109,7 +109,9 @@ async def test_an_opportunity_takes_no_election_from_people_with_keys(desk: Desk
 async def test_values_in_other_spellings_are_taken_as_meant(
     desk: Desk, changes: dict[str, Any], inputs: dict[str, Any]
 ) -> None:
-    wanted = councils.opportunity(desk.whoosh, desk.signer.now_ms, {**OPPORTUNITY, "optional_roles": [], **changes})
+    wanted = councils.parse_council_request(
+        desk.whoosh, desk.signer.now_ms, {**OPPORTUNITY, "optional_roles": [], **changes}
+    )
     found = {"planned_roles": list(wanted.roles), "until_ms": wanted.formation.until_ms}
     assert inputs.items() <= found.items()
 
@@ -303,7 +305,7 @@ async def test_an_id_that_is_too_long_is_refused_without_reading_the_store(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[str] = []
-    monkeypatch.setattr("cluster.http.whoosh.reading.find", lambda node, named: looked.append(named))
+    monkeypatch.setattr("cluster.http.whoosh.reading.find_visible_project", lambda node, named: looked.append(named))
     reply = await ask.get(f"/api/v1/tasks/{'a.' * 4_000}", **bearer(FLEET))
     assert (reply.status, looked) == (404, [])
 
@@ -535,14 +537,14 @@ async def test_a_malformed_or_too_large_body_is_refused(body: bytes, media: str,
 
 def test_many_combining_marks_on_one_letter_are_cut_before_sorting() -> None:
     """Sorting them takes quadratic time: a name of 80 KB would block a node for twenty seconds."""
-    found = lenient.clean("a" + "\u0301" * 100_000 + "\u0316" * 100_000 + "b")
+    found = lenient.sanitize_text("a" + "\u0301" * 100_000 + "\u0316" * 100_000 + "b")
     assert found[0] == "\xe1" or found[0] == "a"
     assert len(found) < 40 and found.endswith("b")
 
 
 def test_joiners_stay_where_letters_need_them() -> None:
     word = "می‌خواهم 👩‍💻 HTML‌ها"
-    assert lenient.clean(f"{word}\u202e at\u200dlas\u200c") == f"{word} atlas"
+    assert lenient.sanitize_text(f"{word}\u202e at\u200dlas\u200c") == f"{word} atlas"
     assert lenient.derive_project_id("می‌خواهم") == lenient.derive_project_id("میخواهم"), "ids are as they were"
 
 
@@ -565,14 +567,20 @@ async def test_a_brief_is_kept_and_shown_whole(ask: Caller) -> None:
 
 def test_results_that_differ_only_at_their_end_are_told_apart() -> None:
     for said in ("result", "artifacts"):
-        assert results.evidence({said: LONG + "1"}) != results.evidence({said: LONG + "2"})
-    assert results.evidence({"result": "42 maps", "artifacts": []}) == digest("legacy-result", "42 maps")
+        assert results.choose_evidence_reference({said: LONG + "1"}) != results.choose_evidence_reference(
+            {said: LONG + "2"}
+        )
+    assert results.choose_evidence_reference({"result": "42 maps", "artifacts": []}) == digest(
+        "legacy-result", "42 maps"
+    )
 
 
 # --- what is not served -----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("method", "path"), sorted(ROUTES), ids=lambda part: part.strip("/").replace("/", "-"))
+@pytest.mark.parametrize(
+    ("method", "path"), sorted(UNSERVED_ROUTES), ids=lambda part: part.strip("/").replace("/", "-")
+)
 async def test_missing_whoosh_routes_name_a_replacement(method: str, path: str, ask: Caller) -> None:
     reply = await ask(method, path, {} if method == "POST" else None)
     assert reply.status == 501
@@ -614,14 +622,14 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
         return reply.status, reply.body.get("status", "")
 
     assert await say("claim", "ada") == (200, "claimed")
-    leadership = Leadership(1, desk.machine, desk.clock, NodeKey.of(KEYS["node"].private), desk.submit)
+    leadership = Leadership(1, desk.machine, desk.clock, NodeKey.from_private_key(KEYS["node"].private), desk.submit)
     steward = AutomaticProposals(leadership, boots_default=False)
     assert await steward._collect_due_proposals([COUNCIL]) == [], (
         "the claim shows that she is there, though she never registered"
     )
     assert await say("claim", "ada") == (200, "claimed"), "a repeat changes nothing"
     first_came = AsyncMock(return_value=(None, Refused(Code.FACT_REFUSED, ("not newer",))))
-    monkeypatch.setattr("cluster.http.whoosh.agents._report", first_came)
+    monkeypatch.setattr("cluster.http.whoosh.agents._submit_agent_fact", first_came)
     assert await say("claim", "ada", note="") == (200, "claimed"), "another request said that she is there"
     assert (await say("claim", "bo"))[0] == 409
     assert await say("complete", "ada", evidence="1" * 40) == (200, "completed")

@@ -4,8 +4,8 @@ from typing import Any
 
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import Access
-from cluster.security.bearer_tokens import Caller as Who
+from cluster.security.bearer_tokens import BearerAccessConfig
+from cluster.security.bearer_tokens import BearerCaller as Who
 from swoosh.hashing import digest
 from swoosh.state import ProjectRegions
 from tests.helpers.desk import KEYS, Desk
@@ -19,7 +19,7 @@ PROFILES = {
     "scribe": RoleProfile("scribe", "Scribe", "Writes it down", capabilities=("prose",)),
 }
 WHOOSH = WhooshSettings(
-    access=Access(
+    access=BearerAccessConfig(
         {
             DEV: Who("dora", frozenset({"developer"})),
             SERVICE: Who("n8n", frozenset({"service"})),

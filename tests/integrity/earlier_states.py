@@ -45,4 +45,4 @@ LATER = 1 << 60
 
 def hash_in(answer: PastStateResult) -> str | None:
     assert isinstance(answer, ReconstructedState), answer
-    return (answer.rows and msgspec.json.decode(answer.rows[0][1] or b"", type=state.Head).state_hash) or None
+    return (answer.rows and msgspec.json.decode(answer.rows[0][1] or b"", type=state.ProjectHeadRow).state_hash) or None

@@ -12,7 +12,7 @@ from cluster.integrity.stored import open_for_check
 from cluster.storage import archive
 from cluster.storage.archive import ArchivingCluster, DiskFolder
 from cluster.storage.oldest_records import iterate_oldest_steps
-from swoosh.hashing import hash_of_entries
+from swoosh.hashing import hash_entries
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
 
@@ -32,7 +32,7 @@ class Archived:
         tasks = dict(solo.regions().tasks.entries)
         lines = [archive.encode_task_line(*each) for each in tasks.items()]
         self.write(archive.build_tasks_file("default", solo.store.head("default").seq, lines))
-        solo.must("TASKS_REMOVED", {"tasks": ["a", "b"], "archived": True}, head=hash_of_entries(tasks))
+        solo.must("TASKS_REMOVED", {"tasks": ["a", "b"], "archived": True}, head=hash_entries(tasks))
         solo.toggle(8)
         for _ in range(3):
             self.remove(3)
@@ -153,7 +153,7 @@ def test_the_folder_of_an_erased_project_may_be_deleted(archived):
 def test_what_an_earlier_cluster_did_after_its_backup_is_not_part_of_the_history(archived):
     cluster_id = archived.solo.machine.cluster_id
     steps = list(archive.read_steps(archived.folder, [ArchivingCluster(cluster_id)], "default"))
-    backed_up_at = archive.wal.decode(steps[4].step.record).index
+    backed_up_at = archive.wal.decode_wal_record(steps[4].step.record).index
     restored = [ArchivingCluster(cluster_id, backed_up_at), ArchivingCluster("the-new-one")]
     assert [each.seq for each in archive.read_steps(archived.folder, restored, "default", 2)] == [2, 3, 4, 5]
 

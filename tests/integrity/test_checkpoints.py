@@ -16,7 +16,7 @@ from cluster.storage.kv import Family
 from swoosh import reducer
 from swoosh.entry import CheckpointItem
 from swoosh.hashing import digest
-from swoosh.machine import Applied, HeadSummary, Layer, Machine
+from swoosh.machine import Applied, Machine, ProjectHeadHashes, StateOverlay
 from swoosh.outcome import Accepted, Answer, Code, Unavailable
 from tests.helpers.group import Group, NodeHost, accepted
 
@@ -27,7 +27,7 @@ HASH = digest("solo", "a report")
 def lose_a_bit(host: NodeHost, what: str = "a bit") -> None:
     """Change a value in the memory of one node, as a memory fault would."""
     machine = host.node.machine
-    machine._heads = machine._heads.set("ghost", HeadSummary(digest("solo", what), "", ""))
+    machine._heads = machine._heads.set("ghost", ProjectHeadHashes(digest("solo", what), "", ""))
 
 
 def work(group: Group, name: str, entries: int = 2 * EVERY) -> None:
@@ -323,7 +323,7 @@ def planted(monkeypatch: pytest.MonkeyPatch, fails: Callable[[Machine, str], boo
 
     def reduce(chart: Any, view: Any, place: Any, proposal: Any, **how: Any) -> Any:
         below = view
-        while isinstance(below, Layer):
+        while isinstance(below, StateOverlay):
             below = below._below
         if fails(below, proposal.project):
             raise ZeroDivisionError("planted")

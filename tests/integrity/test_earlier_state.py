@@ -102,7 +102,7 @@ def test_a_repeated_key_in_a_batch_is_known_from_the_ledger(tmp_path: Path) -> N
         assert isinstance(solo.propose(transition, inputs, key=key), Accepted)
     assert isinstance(solo.propose("CONTROL_RESUMED", {"reason": "r"}, signer="op"), Accepted)
     projects = [project for name in solo.machine.project_ids() if (project := solo.machine.project(name))]
-    rows = [row for project in projects for row in state.rows_changed(None, project)]
+    rows = [row for project in projects for row in state.iter_changed_rows(None, project)]
     History(tmp_path).start_part(Store.create(MemoryKeyValue(), rows, solo.machine.position, {}))
     again, further = (solo.document("CONTROL_PAUSED", {"reason": "r"}, key=key) for key in "bc")
     repeated, done = solo.apply(solo.batch([again, further], "op")).outcomes

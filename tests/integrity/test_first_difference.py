@@ -30,14 +30,14 @@ class Counted(StoredCopy):
 def change_from(kv: MemoryKeyValue, project: str, first: int) -> int:
     """Rewrite the records of a project from one on, as a node with a wrong reducer would. Returns its log index."""
     held, batch, previous = Store(kv), KeyValueBatch(), None
-    records = [wal.decode(data) for data in held.wal(project, first, 1_000)]
+    records = [wal.decode_wal_record(data) for data in held.wal(project, first, 1_000)]
     for record in records:
         changed = msgspec.structs.replace(
             record, window_id="wrong", prev_record_hash=previous or record.prev_record_hash
         )
         data = wal.encode(changed)
         store._put_with_checksum(batch, Family.WAL, layout.record_key(project, record.seq), data)
-        previous = wal.record_hash(data)
+        previous = wal.compute_record_hash(data)
     head = held.head(project)
     assert head is not None and previous is not None
     row = msgspec.json.encode(msgspec.structs.replace(head, wal_head=previous))
@@ -125,6 +125,6 @@ async def test_only_records_that_both_sides_keep_are_compared(first: int, expect
 async def test_removed_records_are_no_difference() -> None:
     whole = recorded(MemoryKeyValue())
     for seq, not_compared in ((4, ("apollo",)), (12, ())):
-        index = wal.decode(whole.record("apollo", seq) or b"").index
+        index = wal.decode_wal_record(whole.record("apollo", seq) or b"").index
         behind = StoredCopy(recorded(MemoryKeyValue(), index))
         assert await compare_copies(Pruned(whole), behind) == CopyComparison(index, None, not_compared)

@@ -12,7 +12,7 @@ def test_the_chains_verify_with_two_records_under_one_key(kv):
     solo.propose("PROJECT_CREATED", {"brief": "b"}, project="atlas", key="twice")
     solo.propose("LEDGER_PRUNED", {"project": "atlas", "before_index": 3})
     solo.propose("CONTROL_PAUSED", {"reason": "audit"}, project="atlas", key="twice")
-    store = Store.create(kv, genesis.initial_rows(solo.genesis, solo.chart), ORIGIN, {})
+    store = Store.create(kv, genesis.build_initial_rows(solo.genesis, solo.chart), ORIGIN, {})
     machine = Machine(solo.chart, solo.machine.cluster_id, store)
     for entry in [(1, 0, None), *solo.log]:
         store.commit(machine.apply(*entry))

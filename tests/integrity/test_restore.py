@@ -33,8 +33,8 @@ from cluster.storage.snapshots import MANIFEST_NAME, DiskSnapshotStorage
 from cluster.storage.store import Divergence, Store
 from swoosh import genesis, snapshot
 from swoosh.proposal import CLUSTER
-from swoosh.restore import LEFT_OUT, RESTORED
-from swoosh.state import as_cluster
+from swoosh.restore import RESTORE_INDEX_GAP, RESTORED_RECORD_NAME
+from swoosh.state import as_cluster_regions
 from tests.helpers.full_disk import full_disk
 from tests.helpers.store_history import create, history, overwrite, write_log
 from tests.integrity.earlier_states import LATER, after, ask, hash_in
@@ -66,7 +66,7 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Path:
             store.commit(applied)
             if applied.position.index == KEPT:
                 update_history(kept.directory, LIMITS, kv, None)
-        manifest = snapshot.describe(told.machine(store), store.last_hlc)
+        manifest = snapshot.build_manifest(told.machine(store), store.last_hlc)
         store.save_snapshot_manifest(APPLIED, snapshot.encode(manifest), oldest=APPLIED)
         shelf.checkpoint(kv, APPLIED)
         shelf.finish_blocking(manifest)
@@ -120,13 +120,13 @@ def test_every_node_begins_with_the_whole_state(left: Path, tmp_path: Path, sour
 
 
 def _is_whole(home: Path, upto: int) -> None:
-    told, settings = history(), config.load(home / "swoosh.toml", {})
+    told, settings = history(), config.load_config(home / "swoosh.toml", {})
     assert store_files.diagnose_store(settings, told.chart).exit_code is None
-    with exits.raised(), closing(RocksKeyValue.open(settings.store_path)) as kv:
+    with exits.raise_instead_of_exiting(), closing(RocksKeyValue.open(settings.store_path)) as kv:
         found, meta = stored.open_for_check(kv, told.chart), decode_meta(kv.get(Family.META, layout.RAFT))
         assert (meta.node, meta.vote, kv.get(Family.META, layout.MEMBERS)) == (home.name, None, None)
-        assert found.store.position().index == upto + LEFT_OUT
-        assert genesis.earlier_ids(found.genesis) == (told.cluster_id,)
+        assert found.store.position().index == upto + RESTORE_INDEX_GAP
+        assert genesis.list_earlier_cluster_ids(found.genesis) == (told.cluster_id,)
         for applied in told.applied[:upto]:
             for record, data in applied.records:
                 assert found.store.record(record.project, record.seq) == data
@@ -136,27 +136,27 @@ def _is_whole(home: Path, upto: int) -> None:
                 assert found.store.ledger(project, key) == entry
         cluster = found.store.project(CLUSTER)
         assert cluster is not None
-        regions = as_cluster(cluster.regions)
+        regions = as_cluster_regions(cluster.regions)
         nodes = [each for _, each in regions.identities.entries.entries() if "node" in each.roles]
         assert {each.name for each in nodes if not each.revoked} == set(regions.members.nodes) == set(settings.members)
         assert [each for each in nodes if each.revoked], "the keys of the earlier nodes count no more"
         record = json.loads(found.store.record(CLUSTER, cluster.seq) or b"")
-        assert record["transition_name"] == RESTORED
+        assert record["transition_name"] == RESTORED_RECORD_NAME
         assert record["evidence"] == [f"{told.cluster_id}@{upto}", told.hashes[upto - 1]]
 
 
 @pytest.mark.extended
 def test_the_first_snapshot_is_a_base_for_the_next_and_for_another_restore(left: Path, tmp_path: Path) -> None:
     assert init(tmp_path / "a", "--from-store", left).exit_code == 0
-    home, index = tmp_path / "a" / "node-1", LAST + LEFT_OUT
+    home, index = tmp_path / "a" / "node-1", LAST + RESTORE_INDEX_GAP
     done = CliRunner().invoke(main, ["verify", str(home), "--base", str(home / "snapshots" / str(index))])
     assert done.exit_code == 0 and "signatures, replay" in done.output, done.output
     assert init(tmp_path / "b", "--from-snapshot", home / "snapshots" / str(index)).exit_code == 0
-    again = genesis.decode((tmp_path / "b" / "genesis.json").read_bytes())
-    assert len(genesis.earlier_ids(again)) == 2
+    again = genesis.decode_genesis((tmp_path / "b" / "genesis.json").read_bytes())
+    assert len(genesis.list_earlier_cluster_ids(again)) == 2
     assert (
         store_files.diagnose_store(
-            config.load(tmp_path / "b" / "node-1" / "swoosh.toml", {}), history().chart
+            config.load_config(tmp_path / "b" / "node-1" / "swoosh.toml", {}), history().chart
         ).exit_code
         is None
     )
@@ -173,7 +173,7 @@ def test_the_survivor_says_how_much_is_certain(left: Path, tmp_path: Path) -> No
 def test_a_restored_cluster_shows_what_was_before(left: Path, tmp_path: Path, source: str) -> None:
     option, name, last = SOURCES[source]
     assert init(tmp_path / "c", option, left / name).exit_code == 0
-    settings = config.load(tmp_path / "c" / "node-1" / "swoosh.toml", {})
+    settings = config.load_config(tmp_path / "c" / "node-1" / "swoosh.toml", {})
     with closing(RocksKeyValue.open(settings.store_path)) as kv:
         ledger, restored = Store(kv).ledger, Store(kv).position().index
         earlier = (AncestorCluster(history().cluster_id, last),)
@@ -191,7 +191,7 @@ def test_a_restored_cluster_shows_what_was_before(left: Path, tmp_path: Path, so
         assert about("apollo", last + 7).at.index == last, "the restored state ends there"
         assert hash_in(about("apollo", restored)) == after(last)["apollo"]
         records = [record for applied in history().applied[10:last] for record, _ in applied.records]
-        for project, further in (("apollo", []), (CLUSTER, [RESTORED])):
+        for project, further in (("apollo", []), (CLUSTER, [RESTORED_RECORD_NAME])):
             steps = about(project, restored, since=10).steps
             done = [record.transition_name for record in records if record.project == project]
             assert [step.transition for step in steps] == done + further
@@ -203,7 +203,7 @@ def test_a_restore_removes_no_earlier_states(left: Path, tmp_path: Path, monkeyp
     monkeypatch.setattr(config.node, "HistoryLimits", lambda **_: HistoryLimits(size=1))
     assert init(tmp_path / "c", "--from-store", left).exit_code == 0
     parts = History(tmp_path / "c" / "node-1" / "history").parts()
-    assert [part.begin.index for part in parts] == [0, LAST, LAST + LEFT_OUT]
+    assert [part.begin.index for part in parts] == [0, LAST, LAST + RESTORE_INDEX_GAP]
 
 
 def test_a_history_that_cannot_be_read_is_left_out(left: Path, tmp_path: Path) -> None:
@@ -215,7 +215,9 @@ def test_a_history_that_cannot_be_read_is_left_out(left: Path, tmp_path: Path) -
     done = init(tmp_path / "c", "--from-store", tmp_path / "home")
     assert done.exit_code == 0, done.output
     assert "earlier states are left out: " in done.stderr and log.name in done.stderr
-    assert [part.begin.index for part in History(tmp_path / "c" / "node-1" / "history").parts()] == [LAST + LEFT_OUT]
+    assert [part.begin.index for part in History(tmp_path / "c" / "node-1" / "history").parts()] == [
+        LAST + RESTORE_INDEX_GAP
+    ]
 
 
 # --- what is refused --------------------------------------------------------------------------------------------------

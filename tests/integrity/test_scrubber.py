@@ -14,8 +14,8 @@ from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, MemoryKeyValue, Put
 from cluster.storage.store import Checkpoint, Divergence, Store
-from swoosh.entry import CheckpointItem, DeliveredItem
-from swoosh.errors import Corrupt
+from swoosh.entry import CheckpointItem, OutboxDeliveredItem
+from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
 from swoosh.outcome import Code, Refused
 from tests.helpers.group import Group
@@ -33,7 +33,7 @@ def filled(kv: KeyValue) -> Store:
     position = store.position()
     settled = CheckpointItem(position.index, "sha256-" + "0" * 64, ("n1", "n2"))
     undecided = CheckpointItem(position.index + 1, "", ("n1",))
-    delivered = DeliveredItem("bubble", (("apollo", 3),))
+    delivered = OutboxDeliveredItem("bubble", (("apollo", 3),))
     for offset, note in enumerate((settled, undecided), 1):
         there = type(position)(position.index + offset, position.term, position.stamp_us)
         store.commit(Applied(there, notes=(note, delivered)))
@@ -66,7 +66,7 @@ def test_a_flipped_bit_is_found_in_every_family(kv: KeyValue, family: Family) ->
         flipped = bytearray(value)
         flipped[bit // 8] ^= 1 << bit % 8
         overwrite(kv, Put(family, key, bytes(flipped)))
-        with pytest.raises(Corrupt) as caught:
+        with pytest.raises(CorruptDataError) as caught:
             list(reader.verify_everything())
         overwrite(kv, Put(family, key, value))
         print(family, key, bit, caught.value)
@@ -87,7 +87,7 @@ def test_a_row_rewritten_with_the_right_checksum_is_found(family: Family, change
     reader = scrubber(store)
     within = () if family is Family.REGISTRY else layout.prefix_range("apollo")
     forge(kv, family, next(kv.iterate(family, *within))[0], **change)
-    with pytest.raises(Corrupt, match=fault):
+    with pytest.raises(CorruptDataError, match=fault):
         list(reader.verify_everything())
 
 

@@ -15,7 +15,7 @@ import pytest
 from cluster import config
 from cluster.cli.init import Plan, create
 from cluster.cli.serve import replace_store
-from cluster.config import Config
+from cluster.config import NodeConfig
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
 from cluster.runtime import exits
@@ -38,8 +38,8 @@ def home(tmp_path: Path) -> Path:
     return tmp_path / "c" / "node-1"
 
 
-def settings(home: Path) -> Config:
-    return config.load(home / "swoosh.toml", {})
+def settings(home: Path) -> NodeConfig:
+    return config.load_config(home / "swoosh.toml", {})
 
 
 def opened(home: Path) -> tuple[RocksKeyValue, Journal]:
@@ -90,7 +90,7 @@ def test_a_damaged_store_is_distinguished_from_one_that_must_be_kept(home: Path)
     found = settings(home)
     kv, journal = opened(home)
     assert store_files.diagnose_store(found).exit_code is ExitCode.UNAVAILABLE, "another process has it"
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
         journal.check_not_rolled_back(journal.incarnation.hex(), journal.sequence + 1)
     assert stop.value.code is ExitCode.ROLLED_BACK
     kv.close()
@@ -113,12 +113,12 @@ def test_a_replaced_store_is_kept_next_to_the_new_one(home: Path) -> None:
     for number in (1, 2):
         moved = store_files.set_aside(found)
         assert [path.name for path in moved] == [f"store.damaged-{number}", f"witness.damaged-{number}"]
-        store_files.create_store(found, found.genesis(), chart, SeededEntropy(number), rejoining=True)
+        store_files.create_store(found, found.load_genesis(), chart, SeededEntropy(number), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
     with pytest.raises(FileExistsError):
-        store_files.create_store(found, found.genesis(), chart, SeededEntropy(3))
+        store_files.create_store(found, found.load_genesis(), chart, SeededEntropy(3))
     before = sorted(home.iterdir())
-    replace_store(found, found.genesis(), chart, confirmed=True)
+    replace_store(found, found.load_genesis(), chart, confirmed=True)
     assert sorted(home.iterdir()) == before, "a supervisor repeats the command, and the node uses the same new store"
     kv, journal = opened(home)
     assert journal.rejoining and Store(kv).position().index == 0
@@ -138,7 +138,7 @@ def test_the_manual_brings_back_a_store_that_was_replaced_by_mistake(home: Path)
     (found.snapshots_path / "30").mkdir(parents=True)
     before = sorted(home.rglob("*"))
     aside = store_files.set_aside(found)
-    store_files.create_store(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
+    store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
     found.store_path.rename(home / "store-2")
     (home / CURRENT_NAME).write_text("store-2")
     (home / READY_NAME).write_text("{}")
@@ -157,7 +157,7 @@ def test_a_process_started_with_rejoin_can_install_a_snapshot_later(home: Path) 
     found = settings(home)
     (home / READY_NAME).write_text("{}")
     before = sorted(home.iterdir())
-    replace_store(found, found.genesis(), config.packaged_chart(), confirmed=True)
+    replace_store(found, found.load_genesis(), config.packaged_chart(), confirmed=True)
     assert sorted(home.iterdir()) == before
 
 
@@ -209,8 +209,8 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
     before = sorted(shared.iterdir())
     with closed_to_users(closed), as_ordinary_user():
         condition = store_files.diagnose_store(found)
-        with exits.raised(), pytest.raises(exits.Stopped) as stop:
-            replace_store(found, found.genesis(), chart, confirmed=True)
+        with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
+            replace_store(found, found.load_genesis(), chart, confirmed=True)
     assert condition.exit_code is stop.value.code is ExitCode.MISCONFIGURED, condition
     assert not condition.replaceable
     assert f"{closed} belongs to " in condition.reason
@@ -223,7 +223,7 @@ def test_the_user_of_a_node_can_open_a_store_that_root_made_or_examined(shared: 
     found, umask = settings(shared), os.umask(0o077)
     try:
         store_files.set_aside(found)
-        store_files.create_store(found, found.genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
+        store_files.create_store(found, found.load_genesis(), config.packaged_chart(), SeededEntropy(2), rejoining=True)
         assert store_files.diagnose_store(found).rejoining
     finally:
         os.umask(umask)

@@ -27,9 +27,9 @@ from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Divergence, Store
 from swoosh import canonical, genesis, proposal, signing, snapshot, state
 from swoosh import entry as log_entry
-from swoosh.entry import BatchItem, CheckpointItem, FactItem, Item, LogEntry, MarkItem, Note, ProposalItem
+from swoosh.entry import CheckpointItem, FactItem, HashRequestItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem
 from swoosh.machine import Machine
-from swoosh.principal import name_of
+from swoosh.principal import format_principal
 from tests.helpers.store_history import (
     advance,
     create,
@@ -111,9 +111,9 @@ def another_result(kv: KeyValue) -> None:
     project = Store(kv).project("apollo")
     assert project is not None
     region = msgspec.structs.replace(state.as_project(project.regions).meta, brief="computed otherwise")
-    after_regions, hashes, state_hash = state.rehash(project, {"meta": region})
+    after_regions, hashes, state_hash = state.apply_region_changes(project, {"meta": region})
     after = msgspec.structs.replace(project, regions=after_regions, region_hashes=hashes, state_hash=state_hash)
-    for path, data in state.rows_changed(project, after):
+    for path, data in state.iter_changed_rows(project, after):
         assert data is not None
         plant(kv, *layout.row_key(path), data)
 
@@ -150,8 +150,8 @@ def with_checkpoint(cluster_hash: str) -> MemoryKeyValue:
     """A store whose log ends with a mark, and the checkpoint that says what the nodes computed there."""
     told, kv = history(), MemoryKeyValue()
     index, term, _ = told.entries[-1]
-    stamp = max(log_entry.decode(data).stamp_us for _, _, data in told.entries if data is not None)
-    notes: tuple[Note, ...] = (MarkItem(), CheckpointItem(index + 1, cluster_hash, ("n1", "n2")))
+    stamp = max(log_entry.decode_entry(data).stamp_us for _, _, data in told.entries if data is not None)
+    notes: tuple[Note, ...] = (HashRequestItem(), CheckpointItem(index + 1, cluster_hash, ("n1", "n2")))
     entries = list(told.entries)
     for after, note in enumerate(notes, 1):
         entry = LogEntry(next_chart().hash, "n1", term, stamp + after, (note,))
@@ -231,7 +231,7 @@ def test_a_snapshot_that_differs_from_its_manifest_is_found() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
     index = held.position().index
-    manifest = snapshot.describe(history().machine(held), held.last_hlc)
+    manifest = snapshot.build_manifest(history().machine(held), held.last_hlc)
     held.save_snapshot_manifest(index, snapshot.encode(manifest), oldest=0)
     assert examine(kv).findings == ()
     forged = msgspec.structs.replace(manifest, cluster_hash="sha256-" + "0" * 64)
@@ -244,7 +244,7 @@ def test_a_checkpoint_with_a_flipped_bit_in_any_row_is_not_installed(family: Fam
     """Every row is tested, not only those that a machine loads, because a peer would copy the damage."""
     kv = MemoryKeyValue()
     held = recorded(kv)
-    manifest = snapshot.describe(history().machine(held), held.last_hlc)
+    manifest = snapshot.build_manifest(history().machine(held), held.last_hlc)
     assert verify.verify_checkpoint(kv, history().chart, manifest).findings == ()
     for key, row in list(kv.iterate(family)):
         overwrite(kv, Put(family, key, row[:-1] + bytes([row[-1] ^ 1])))
@@ -261,7 +261,7 @@ def tampered(change: Change) -> tuple[MemoryKeyValue, int]:
     for position, (index, term, data) in enumerate(entries):
         if data is None:
             continue
-        entry = log_entry.decode(data)
+        entry = log_entry.decode_entry(data)
         for number, item in enumerate(entry.items):
             changed = change(item)
             if changed is not None:
@@ -280,13 +280,13 @@ def altered(sent: bytes, **changed: object) -> bytes:
 
 def signer_of(item: ProposalItem) -> str:
     """The name of the signer of a proposal."""
-    return PEOPLE[proposal.decode(item.sent).signer]
+    return PEOPLE[proposal.decode_proposal(item.sent).signer]
 
 
 def resigned(item: Item | Note, name: str, *, cluster_id: str | None = None) -> Item:
     """The same proposal with another signer and that signer's signature."""
     key, cluster = key_of(name), cluster_id or history().cluster_id
-    who = name_of(key.public_key().public_bytes_raw())
+    who = format_principal(key.public_key().public_bytes_raw())
     match item:
         case ProposalItem():
             document = msgspec.json.decode(item.sent) | {"signer": who}
@@ -294,12 +294,12 @@ def resigned(item: Item | Note, name: str, *, cluster_id: str | None = None) -> 
             return item._replace(sent=canonical.encode(document | {"signature": signature}))
         case FactItem():
             document = msgspec.json.decode(item.sent) | {"provider": who}
-            signature = signing.sign(key, signing.fact_preimage(document, cluster))
+            signature = signing.sign(key, signing.build_fact_preimage(document, cluster))
             return FactItem(canonical.encode(document | {"signature": signature}))
-        case BatchItem():
+        case SignedBatchItem():
             documents = [msgspec.json.decode(each.sent) | {"signer": who} for each in item.proposals]
             members = tuple(ProposalItem(canonical.encode(each)) for each in documents)
-            return BatchItem(who, signing.sign(key, signing.batch_preimage(documents, cluster)), members)
+            return SignedBatchItem(who, signing.sign(key, signing.build_batch_preimage(documents, cluster)), members)
         case _:
             raise AssertionError(f"{item} belongs to no table")
 
@@ -340,10 +340,10 @@ TAMPERING: dict[str, Change] = {
     "forged voter": of(ProposalItem, lambda item: item._replace(voters=("hmmm:pubkey:ed25519:" + "0" * 64,))),
     "forged vote": of(ProposalItem, forged_vote),
     "longer fact": of(FactItem, lambda item: FactItem(altered(item.sent, expires_at=1 << 50))),
-    "batch with one less": of(BatchItem, lambda item: item._replace(proposals=item.proposals[:1])),
+    "batch with one less": of(SignedBatchItem, lambda item: item._replace(proposals=item.proposals[:1])),
     "another cluster's proposal": of(ProposalItem, lambda item: resigned(item, signer_of(item), cluster_id=OTHER)),
     "another cluster's fact": of(FactItem, lambda item: resigned(item, "probe", cluster_id=OTHER)),
-    "another cluster's batch": of(BatchItem, lambda item: resigned(item, "pam", cluster_id=OTHER)),
+    "another cluster's batch": of(SignedBatchItem, lambda item: resigned(item, "pam", cluster_id=OTHER)),
 }
 
 
@@ -358,7 +358,7 @@ def test_an_unsigned_item_in_the_log_is_found(change: Change) -> None:
 STRANGER = "mallory"
 
 
-@pytest.mark.parametrize("kind", [ProposalItem, FactItem, BatchItem], ids=lambda kind: kind.__name__)
+@pytest.mark.parametrize("kind", [ProposalItem, FactItem, SignedBatchItem], ids=lambda kind: kind.__name__)
 def test_a_valid_signature_of_an_unregistered_key_is_found(kind: type[Item]) -> None:
     """A principal is a key, so the signature of an unregistered key is valid. Only the identities at that time show the
     error."""
@@ -418,7 +418,7 @@ def of_its_own(proposals: Callable[[Solo], None], *, insecure: bool = False) -> 
     solo, kv = Solo(history().chart, insecure=insecure), MemoryKeyValue()
     proposals(solo)
     write_log(kv, [(1, 0, None), *solo.log])
-    rows = genesis.initial_rows(solo.genesis, solo.chart)
+    rows = genesis.build_initial_rows(solo.genesis, solo.chart)
     held = Store.create(kv, rows, store.ORIGIN, {"genesis": genesis.encode(solo.genesis)})
     machine = Machine(solo.chart, solo.machine.cluster_id, held)
     for entry in [(1, 0, None), *solo.log]:
@@ -482,7 +482,7 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
 async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
     head = layout.join_key("apollo")
     base, target = await taken(tmp_path, damage=lambda kv: overwrite(kv, Put(Family.HEAD, head, b"0000{}")))
-    with pytest.raises(exits.Stopped) as stopped:
+    with pytest.raises(exits.FatalExit) as stopped:
         await background.check_in_background(base, target, False)
     assert stopped.value.code is ExitCode.DAMAGED
 

@@ -13,26 +13,26 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from cluster.network.circuit_breaker import BUSY_SECONDS, FAILURES, PAUSE_SECONDS
+from cluster.network.circuit_breaker import BREAKER_PAUSE_SECONDS, FAILURE_THRESHOLD, FIRST_BUSY_PAUSE_SECONDS
 from cluster.network.outbound import (
-    CLOSING_SECONDS,
     CONNECTIONS_PER_SYSTEM,
-    Blocked,
-    Busy,
-    Call,
-    Http,
-    Outbound,
+    GRACE_END_MARGIN_SECONDS,
+    OutboundBlocked,
+    OutboundCall,
+    OutboundClient,
+    OutboundHttpTransport,
     OutboundRules,
+    RemoteSystemBusy,
     Reply,
-    Unreachable,
-    address_of,
-    is_busy,
+    UnreachableError,
+    extract_host_and_port,
+    is_busy_reply,
 )
 from cluster.providers.sinks import IN_FLIGHT
 from cluster.providers.task_pool import CONCURRENCY_MAX
 from cluster.runtime.clock import ManualClock
-from cluster.telemetry.metrics import SYSTEMS
-from swoosh.client.transport import HttpTransport, Lost
+from cluster.telemetry.metrics import OUTSIDE_SYSTEM_NAMES
+from swoosh.client.transport import HttpTransport, ResponseLost
 
 Answering = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -62,26 +62,26 @@ class Elsewhere:
 
 
 @asynccontextmanager
-async def way_out(*allowed: str, proxy: str = "") -> AsyncIterator[tuple[OutboundRules, Outbound, ManualClock]]:
+async def way_out(*allowed: str, proxy: str = "") -> AsyncIterator[tuple[OutboundRules, OutboundClient, ManualClock]]:
     """An open gate before these addresses."""
     clock = ManualClock()
     rules = OutboundRules(clock, allowed)
     rules.closed = lambda project: None
-    sockets = Http(proxy=proxy)
+    sockets = OutboundHttpTransport(proxy=proxy)
     try:
-        yield rules, Outbound(rules, sockets.send), clock
+        yield rules, OutboundClient(rules, sockets.send), clock
     finally:
         await sockets.close()
 
 
-async def refused(outbound: Outbound, call: Call) -> str:
-    with pytest.raises(Blocked) as found:
+async def refused(outbound: OutboundClient, call: OutboundCall) -> str:
+    with pytest.raises(OutboundBlocked) as found:
         await outbound.request(call)
     return str(found.value)
 
 
-async def failed(outbound: Outbound, call: Call) -> str:
-    with pytest.raises(Unreachable) as found:
+async def failed(outbound: OutboundClient, call: OutboundCall) -> str:
+    with pytest.raises(UnreachableError) as found:
         await outbound.request(call)
     return str(found.value)
 
@@ -97,11 +97,11 @@ def nobody() -> str:
 
 async def test_only_configured_addresses_are_reachable_in_any_spelling() -> None:
     server = Elsewhere(None)
-    async with server.open() as url, way_out(address_of(url)) as (rules, outbound, _):
-        assert (await outbound.request(Call("mcp", "GET", url))).body == b"here"
+    async with server.open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
+        assert (await outbound.request(OutboundCall("mcp", "GET", url))).body == b"here"
         for other in ("http://127.0.0.1:1/", url.replace("127.0.0.1", "localhost"), "http://[::1", "file:///etc"):
             assert "is not an address this node is configured to reach" in await refused(
-                outbound, Call("mcp", "GET", other)
+                outbound, OutboundCall("mcp", "GET", other)
             )
     assert len(server.asked) == 1
     assert rules.counts == {("mcp", "answered"): 1, ("mcp", "blocked"): 4}
@@ -118,7 +118,7 @@ async def test_only_configured_addresses_are_reachable_in_any_spelling() -> None
     ],
 )
 def test_an_address_has_one_spelling(url: str, address: str) -> None:
-    assert address_of(url) == address
+    assert extract_host_and_port(url) == address
     if address != "no address":
         for listed in (address.upper(), f"https://{address}"):
             rules = OutboundRules(ManualClock(), [listed])
@@ -132,7 +132,7 @@ async def test_disk_work_does_not_wait_for_a_silent_name_server(monkeypatch: pyt
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: over.wait(30))
     async with way_out("system.example:80") as (_, outbound, _):
-        await failed(outbound, Call("mcp", "GET", "http://system.example", timeout=0.05))
+        await failed(outbound, OutboundCall("mcp", "GET", "http://system.example", timeout=0.05))
         async with asyncio.timeout(10):
             await asyncio.to_thread(bool)
     over.set()
@@ -163,9 +163,11 @@ def test_agents_are_reachable_only_at_addresses_that_match_a_pattern(address: st
     if listed:
         rules.permit("agents", f"http://{address}/health")
     else:
-        with pytest.raises(Blocked, match=r"agents: .+ matches no address pattern for agents; see whoosh\.agents"):
+        with pytest.raises(
+            OutboundBlocked, match=r"agents: .+ matches no address pattern for agents; see whoosh\.agents"
+        ):
             rules.permit("agents", f"http://{address}/health")
-    with pytest.raises(Blocked, match=r"mcp: .+ see outbound\.allow"):
+    with pytest.raises(OutboundBlocked, match=r"mcp: .+ see outbound\.allow"):
         rules.permit("mcp", "http://ada.agents.test:9000/")
 
 
@@ -178,9 +180,9 @@ async def test_a_redirect_is_returned_and_not_followed() -> None:
     async with (
         trap.open() as there,
         Elsewhere(away).open() as url,
-        way_out(address_of(url), address_of(there)) as (_, outbound, _),
+        way_out(extract_host_and_port(url), extract_host_and_port(there)) as (_, outbound, _),
     ):
-        reply = await outbound.request(Call("mcp", "GET", url))
+        reply = await outbound.request(OutboundCall("mcp", "GET", url))
     assert (reply.status, reply.headers["location"]) == (302, there)
     assert not trap.asked
 
@@ -193,9 +195,9 @@ async def test_only_the_configured_proxy_is_used_and_not_that_of_the_environment
         monkeypatch.setenv("HTTP_PROXY", wrong)
         monkeypatch.setenv("http_proxy", wrong)
         async with way_out("far.example:80", proxy=by) as (_, outbound, _):
-            await outbound.request(Call("slurp", "GET", "http://far.example/path"))
-        async with way_out(address_of(by)) as (_, outbound, _):
-            await outbound.request(Call("slurp", "GET", by))
+            await outbound.request(OutboundCall("slurp", "GET", "http://far.example/path"))
+        async with way_out(extract_host_and_port(by)) as (_, outbound, _):
+            await outbound.request(OutboundCall("slurp", "GET", by))
     assert proxy.asked[0].path == "/path"
     assert proxy.asked[0].host == "far.example"
     assert len(proxy.asked) == 2 and not environment.asked
@@ -206,45 +208,52 @@ async def test_only_the_configured_proxy_is_used_and_not_that_of_the_environment
 
 async def test_while_the_gate_is_closed_only_the_license_authority_is_reachable() -> None:
     server = Elsewhere(None)
-    async with server.open() as url, way_out(address_of(url)) as (rules, outbound, _):
+    async with server.open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
         rules.closed = lambda project: f"closed for {project}"
-        assert await refused(outbound, Call("bubble", "POST", url, project="atlas")) == "bubble: closed for atlas"
-        assert await refused(outbound, Call("mcp", "GET", url)) == "mcp: closed for None"
+        assert (
+            await refused(outbound, OutboundCall("bubble", "POST", url, project="atlas")) == "bubble: closed for atlas"
+        )
+        assert await refused(outbound, OutboundCall("mcp", "GET", url)) == "mcp: closed for None"
         assert not server.asked
-        assert (await outbound.request(Call("kaching", "POST", url))).status == 200
-        assert "is not an address" in await refused(outbound, Call("kaching", "POST", "http://elsewhere.example/"))
+        assert (await outbound.request(OutboundCall("kaching", "POST", url))).status == 200
+        assert "is not an address" in await refused(
+            outbound, OutboundCall("kaching", "POST", "http://elsewhere.example/")
+        )
 
 
 def test_nothing_is_sent_before_the_state_is_known() -> None:
     rules = OutboundRules(ManualClock(), ["h:80"])
-    with pytest.raises(Blocked, match="the state is not known yet"):
+    with pytest.raises(OutboundBlocked, match="the state is not known yet"):
         rules.permit("mcp", "http://h/")
     rules.permit("kaching", "http://h/")
 
 
 async def test_a_silent_address_is_skipped_for_a_while_without_affecting_others() -> None:
     silent, server = nobody(), Elsewhere(None)
-    async with server.open() as url, way_out(address_of(url), address_of(silent)) as (rules, outbound, clock):
-        for _ in range(FAILURES):
-            assert "mcp at 127.0.0.1:" in await failed(outbound, Call("mcp", "GET", silent))
-        assert "failed 5 times in a row" in await refused(outbound, Call("mcp", "GET", silent))
-        assert list(rules.resting()) == [f"mcp at {address_of(silent)}"]
-        assert (await outbound.request(Call("mcp", "GET", url))).status == 200, "another address"
-        assert "Cannot connect" in await failed(outbound, Call("slurp", "GET", silent)), "another system"
-        clock.advance(PAUSE_SECONDS)
-        assert "Cannot connect" in await failed(outbound, Call("mcp", "GET", silent)), "the one trial"
-        assert "failed 6 times" in await refused(outbound, Call("mcp", "GET", silent))
+    async with (
+        server.open() as url,
+        way_out(extract_host_and_port(url), extract_host_and_port(silent)) as (rules, outbound, clock),
+    ):
+        for _ in range(FAILURE_THRESHOLD):
+            assert "mcp at 127.0.0.1:" in await failed(outbound, OutboundCall("mcp", "GET", silent))
+        assert "failed 5 times in a row" in await refused(outbound, OutboundCall("mcp", "GET", silent))
+        assert list(rules.list_open_breakers()) == [f"mcp at {extract_host_and_port(silent)}"]
+        assert (await outbound.request(OutboundCall("mcp", "GET", url))).status == 200, "another address"
+        assert "Cannot connect" in await failed(outbound, OutboundCall("slurp", "GET", silent)), "another system"
+        clock.advance(BREAKER_PAUSE_SECONDS)
+        assert "Cannot connect" in await failed(outbound, OutboundCall("mcp", "GET", silent)), "the one trial"
+        assert "failed 6 times" in await refused(outbound, OutboundCall("mcp", "GET", silent))
 
 
 async def test_an_error_status_is_an_answer_and_opens_no_breaker() -> None:
     async def broken(_: web.BaseRequest) -> web.StreamResponse:
         return web.Response(status=500, headers={"X-Reason": "whatever"})
 
-    async with Elsewhere(broken).open() as url, way_out(address_of(url)) as (rules, outbound, _):
-        for _ in range(FAILURES + 1):
-            reply = await outbound.request(Call("mcp", "GET", url))
+    async with Elsewhere(broken).open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
+        for _ in range(FAILURE_THRESHOLD + 1):
+            reply = await outbound.request(OutboundCall("mcp", "GET", url))
             assert (reply.status, reply.headers["x-reason"]) == (500, "whatever")
-    assert rules.resting() == {}
+    assert rules.list_open_breakers() == {}
 
 
 DATES = {"Retry-After": "Fri, 09 Oct 2026 10:00:07 GMT", "Date": "Fri, 09 Oct 2026 10:00:00 GMT"}
@@ -257,42 +266,44 @@ DATES = {"Retry-After": "Fri, 09 Oct 2026 10:00:07 GMT", "Date": "Fri, 09 Oct 20
         (503, {"Retry-After": "7"}, 7),
         (429, DATES, 7),
         (429, {"Retry-After": "999999999"}, 3_600),
-        (429, {}, BUSY_SECONDS),
-        (429, {"Retry-After": "soon"}, BUSY_SECONDS),
+        (429, {}, FIRST_BUSY_PAUSE_SECONDS),
+        (429, {"Retry-After": "soon"}, FIRST_BUSY_PAUSE_SECONDS),
     ],
 )
-@pytest.mark.parametrize("system", SYSTEMS)
+@pytest.mark.parametrize("system", OUTSIDE_SYSTEM_NAMES)
 async def test_a_busy_system_is_left_alone_for_as_long_as_it_asks(
     system: str, status: int, headers: dict[str, str], seconds: float
 ) -> None:
-    answers = [Reply(status, {name.lower(): value for name, value in headers.items()}, b"")] * (2 * FAILURES)
+    answers = [Reply(status, {name.lower(): value for name, value in headers.items()}, b"")] * (2 * FAILURE_THRESHOLD)
     clock, calls = ManualClock(), 0
 
-    async def send(_: Call, __: float) -> Reply:
+    async def send(_: OutboundCall, __: float) -> Reply:
         nonlocal calls
         calls += 1
         return answers.pop() if answers else Reply(200, {}, b"")
 
     rules = OutboundRules(clock, ["h:80"], ["h:80"])
     rules.closed = lambda project: None
-    outbound, call = Outbound(rules, send), Call(system, "GET", "http://h/")
-    with pytest.raises(Busy) as found:
+    outbound, call = OutboundClient(rules, send), OutboundCall(system, "GET", "http://h/")
+    with pytest.raises(RemoteSystemBusy) as found:
         await outbound.request(call)
     assert found.value.seconds == seconds
     clock.advance(seconds - 0.5)
     assert "it is busy and asked for a pause until" in await refused(outbound, call)
-    assert (calls, rules.resting()) == (1, {}), "it is well"
+    assert (calls, rules.list_open_breakers()) == (1, {}), "it is well"
     clock.advance(0.5)
     while answers:
-        with pytest.raises(Busy) as found:
+        with pytest.raises(RemoteSystemBusy) as found:
             await outbound.request(call)
         clock.advance(found.value.seconds)
-    assert rules.resting() == {} and (await outbound.request(call)).status == 200
-    assert found.value.seconds == (PAUSE_SECONDS if seconds == BUSY_SECONDS else seconds), "unasked pauses grow"
+    assert rules.list_open_breakers() == {} and (await outbound.request(call)).status == 200
+    assert found.value.seconds == (BREAKER_PAUSE_SECONDS if seconds == FIRST_BUSY_PAUSE_SECONDS else seconds), (
+        "unasked pauses grow"
+    )
 
 
 async def test_a_fault_is_not_a_wish_for_a_pause() -> None:
-    assert not is_busy(Reply(503, {}, b"")) and not is_busy(Reply(500, {"retry-after": "7"}, b""))
+    assert not is_busy_reply(Reply(503, {}, b"")) and not is_busy_reply(Reply(500, {"retry-after": "7"}, b""))
 
 
 # --- how long, how much -----------------------------------------------------------------------------------------------
@@ -303,8 +314,8 @@ async def test_a_request_without_an_answer_in_time_is_aborted() -> None:
         await asyncio.Event().wait()
         raise AssertionError
 
-    async with Elsewhere(slow).open() as url, way_out(address_of(url)) as (rules, outbound, _):
-        assert "TimeoutError" in await failed(outbound, Call("mcp", "GET", url, timeout=0.05))
+    async with Elsewhere(slow).open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
+        assert "TimeoutError" in await failed(outbound, OutboundCall("mcp", "GET", url, timeout=0.05))
     assert rules.counts["mcp", "unreachable"] == 1
 
 
@@ -313,12 +324,12 @@ async def test_the_end_of_grace_aborts_open_requests_and_prevents_new_ones() -> 
         await asyncio.Event().wait()
         raise AssertionError
 
-    async with Elsewhere(slow).open() as url, way_out(address_of(url)) as (rules, outbound, _):
-        rules.seconds_left = lambda: CLOSING_SECONDS + 0.05
-        assert "TimeoutError" in await failed(outbound, Call("mcp", "GET", url, timeout=3_600))
-        rules.seconds_left = lambda: CLOSING_SECONDS
-        assert await refused(outbound, Call("mcp", "GET", url)) == "mcp: the grace of the license ends now"
-        assert rules.patience(Call("kaching", "POST", url, timeout=7)) == 7
+    async with Elsewhere(slow).open() as url, way_out(extract_host_and_port(url)) as (rules, outbound, _):
+        rules.seconds_left = lambda: GRACE_END_MARGIN_SECONDS + 0.05
+        assert "TimeoutError" in await failed(outbound, OutboundCall("mcp", "GET", url, timeout=3_600))
+        rules.seconds_left = lambda: GRACE_END_MARGIN_SECONDS
+        assert await refused(outbound, OutboundCall("mcp", "GET", url)) == "mcp: the grace of the license ends now"
+        assert rules.compute_timeout_seconds(OutboundCall("kaching", "POST", url, timeout=7)) == 7
 
 
 def test_no_request_of_a_provider_waits_for_a_connection() -> None:
@@ -334,9 +345,9 @@ async def test_no_connection_stays_open_after_a_request() -> None:
         seen.append(str(request.transport.get_extra_info("peername")))
         return web.Response()
 
-    async with Elsewhere(note).open() as url, way_out(address_of(url)) as (_, outbound, _):
+    async with Elsewhere(note).open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
         for _ in range(2):
-            await outbound.request(Call("mcp", "GET", url))
+            await outbound.request(OutboundCall("mcp", "GET", url))
     assert len(set(seen)) == 2, "a connection was kept and used again"
 
 
@@ -356,8 +367,8 @@ async def test_the_kernel_does_not_resend_an_aborted_request() -> None:
 
     server = await asyncio.start_server(accept, "127.0.0.1", 0)
     url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-    async with server, way_out(address_of(url)) as (_, outbound, _):
-        await failed(outbound, Call("mcp", "GET", url, timeout=0.05))
+    async with server, way_out(extract_host_and_port(url)) as (_, outbound, _):
+        await failed(outbound, OutboundCall("mcp", "GET", url, timeout=0.05))
         assert isinstance(await ended, ConnectionResetError)
 
 
@@ -367,10 +378,10 @@ async def test_an_answer_has_a_size_limit_and_is_not_decompressed(monkeypatch: p
 
     monkeypatch.setattr("cluster.network.outbound.OUTSIDE_REPLY_BYTES_MAX", 1_000)
     server = Elsewhere(long)
-    async with server.open() as url, way_out(address_of(url)) as (_, outbound, _):
-        reply = await outbound.request(Call("mcp", "GET", f"{url}/1000"))
+    async with server.open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
+        reply = await outbound.request(OutboundCall("mcp", "GET", f"{url}/1000"))
         assert reply.body == b"x" * 1_000, "as it came, whatever it claims to be"
-        assert "more than 1000 bytes" in await failed(outbound, Call("mcp", "GET", f"{url}/1001"))
+        assert "more than 1000 bytes" in await failed(outbound, OutboundCall("mcp", "GET", f"{url}/1001"))
     assert server.asked[0].headers["Accept-Encoding"] == "identity"
 
 
@@ -381,9 +392,9 @@ async def test_a_request_is_sent_unchanged_and_without_cookies() -> None:
         return answer
 
     server = Elsewhere(cookie)
-    async with server.open() as url, way_out(address_of(url)) as (_, outbound, _):
+    async with server.open() as url, way_out(extract_host_and_port(url)) as (_, outbound, _):
         for _ in range(2):
-            reply = await outbound.request(Call("slurp", "POST", f"{url}/a", b"body", {"X-Token": "t"}))
+            reply = await outbound.request(OutboundCall("slurp", "POST", f"{url}/a", b"body", {"X-Token": "t"}))
             assert reply.body == b"body"
     assert server.asked[1].headers["X-Token"] == "t" and "Cookie" not in server.asked[1].headers
 
@@ -409,9 +420,11 @@ async def test_an_answer_that_cannot_be_read_is_not_quoted(answer: bytes) -> Non
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-    async with way_out(address_of(url)) as (_, outbound, _):
-        assert "is not HTTP" in (said := await failed(outbound, Call("mcp", "GET", url))) and "s3cret" not in said
-    with pytest.raises(Lost, match="is not HTTP") as found:
+    async with way_out(extract_host_and_port(url)) as (_, outbound, _):
+        assert (
+            "is not HTTP" in (said := await failed(outbound, OutboundCall("mcp", "GET", url))) and "s3cret" not in said
+        )
+    with pytest.raises(ResponseLost, match="is not HTTP") as found:
         await HttpTransport().request("GET", url, headers={}, body=None, timeout=5)
     assert "s3cret" not in "".join(traceback.format_exception(found.value))
     server.close()

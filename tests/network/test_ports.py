@@ -11,9 +11,9 @@ import pytest
 import uvloop
 from aiohttp import web
 
-from cluster.http.connections import listening
+from cluster.http.connections import serve_app_on_port
 from cluster.network.closing import close_port
-from cluster.network.opening import ACCEPTORS, open_port, with_more_acceptors
+from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_port
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import port_of
 
@@ -27,7 +27,7 @@ async def public_port() -> AsyncIterator[int]:
 
 
 def plain_port() -> Port:
-    return listening(web.Application(), "127.0.0.1", 0)
+    return serve_app_on_port(web.Application(), "127.0.0.1", 0)
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
@@ -57,16 +57,16 @@ def test_many_connections_are_accepted_in_few_iterations_of_the_loop(run: Callab
             transport.close()
 
     async def connect_all() -> None:
-        servers = await with_more_acceptors(await open_port(Closing, "127.0.0.1", 0), Closing)
+        servers = await add_acceptor_servers(await open_port(Closing, "127.0.0.1", 0), Closing)
         address = servers[0].sockets[0].getsockname()
         with ExitStack() as stack:
-            for _ in range(4 * ACCEPTORS):
+            for _ in range(4 * ACCEPTORS_PER_SOCKET):
                 stack.enter_context(socket.create_connection(address, 10))
-            for _ in range(ACCEPTORS):
+            for _ in range(ACCEPTORS_PER_SOCKET):
                 await asyncio.sleep(0)
             count = len(accepted)
             await asyncio.gather(*map(close_port, servers))
-        assert count == 4 * ACCEPTORS
+        assert count == 4 * ACCEPTORS_PER_SOCKET
 
     run(connect_all())
 

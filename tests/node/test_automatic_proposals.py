@@ -15,7 +15,7 @@ from cluster.node import automatic_proposals
 from cluster.node.automatic_proposals import BATCH_MAX, PACE_SECONDS, SWEEP_SECONDS, AutomaticProposals
 from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
-from swoosh.outcome import Accepted, Answer, Code, not_admitted
+from swoosh.outcome import Accepted, Answer, Code, build_not_admitted
 from swoosh.state import Formation
 from tests.helpers.charts import released_chart
 from tests.helpers.electors import NODES, accepted, claim, let_nodes_vote, register
@@ -53,7 +53,7 @@ class House(Leading):
 
     def proposed(self) -> list[tuple[str, str]]:
         """The transitions that were proposed, in order, with their keys."""
-        sent = [proposal.decode(item.sent) for item in self.submitted if isinstance(item, ProposalItem)]
+        sent = [proposal.decode_proposal(item.sent) for item in self.submitted if isinstance(item, ProposalItem)]
         return [(each.transition, each.idem_key) for each in sent]
 
     def phase(self, region: str, project: str = "default") -> str:
@@ -81,7 +81,7 @@ async def test_a_project_is_booted_as_far_as_the_facts_allow() -> None:
 async def test_two_stewards_that_see_the_same_state_propose_one_operation() -> None:
     """The last proposal of a replaced leader arrives together with the first one of the new leader."""
     house = House()
-    house.instead = not_admitted(Code.NO_LEADER, "not now")
+    house.instead = build_not_admitted(Code.NO_LEADER, "not now")
     await house.run(SOON)
     house.lead()
     await house.run(SOON)
@@ -170,7 +170,7 @@ async def test_nothing_automatic_leads_back_to_what_a_person_has_left(seed: int)
             continue
         judged += 1
         for _ in range(4):
-            house.clock.set_wall(house.solo.now_ms * 1000)
+            house.clock.set_wall_time_us(house.solo.now_ms * 1000)
             for item in await house.proposer._collect_due_proposals(["default"]):
                 accepted(house.solo.apply(item).outcomes[0])
                 assert house.phase(region) != source, f"{name} was undone"
@@ -299,7 +299,7 @@ async def test_the_role_of_an_agent_with_a_key_stays_claimed() -> None:
     house = House()
     house.drive(lambda regions: bool(regions.council.claims))
     claims = house.solo.regions().council.claims
-    house.clock.set_wall(house.solo.now_ms * 1000 + 3_600_000_000)
+    house.clock.set_wall_time_us(house.solo.now_ms * 1000 + 3_600_000_000)
     await house.run(LATER)
     assert house.solo.regions().council.claims == claims
 
@@ -357,7 +357,7 @@ async def test_a_leader_that_did_not_run_gives_agents_time_to_be_heard(how, gap,
         if how == "frozen":
             house.clock.advance(gap)
         else:
-            house.clock.set_wall(house.clock.wall_us() + gap * 1_000_000)  # timers stand still
+            house.clock.set_wall_time_us(house.clock.wall_us() + gap * 1_000_000)  # timers stand still
         await house.pass_time(grace - 1)
         assert parser(house).state == "CLAIMED"
         await house.pass_time(2)

@@ -14,8 +14,8 @@ from cluster.node.automatic_votes import CHECK_SECONDS, REPEAT_SECONDS, Automati
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.provider import NodeSigner
 from cluster.security.node_key import NodeKey
-from swoosh.outcome import Code, Refused, not_admitted
-from swoosh.quorum import Vote
+from swoosh.outcome import Code, Refused, build_not_admitted
+from swoosh.quorum import SubmittedVote
 from swoosh.state import Formation
 from tests.helpers.electors import NODES, claim, let_nodes_vote, register
 from tests.helpers.leading import Leading
@@ -33,16 +33,16 @@ class Hall(Leading):
         let_nodes_vote(self.solo)
         self.drive(lambda regions: regions.boot.licensed)
         self.votes = VoteCollector(self.solo.machine)
-        self.cast: list[tuple[float, str, Vote]] = []
+        self.cast: list[tuple[float, str, SubmittedVote]] = []
         self.polled: TallyResult | None = None
         """The answer to each vote, if the leader does not count them."""
         self.electors = [self.elector(name) for name in NODES]
 
     def elector(self, name: str) -> AutomaticVotes:
         """A node that starts now."""
-        signer = NodeSigner(self.solo.machine, self.clock, NodeKey.of(self.solo.keys[name]))
+        signer = NodeSigner(self.solo.machine, self.clock, NodeKey.from_private_key(self.solo.keys[name]))
 
-        async def hand(project: str, vote: Vote | None, deadline: float) -> TallyResult:
+        async def hand(project: str, vote: SubmittedVote | None, deadline: float) -> TallyResult:
             assert vote is not None and project == vote.project and deadline > self.clock.monotonic()
             self.cast.append((self.clock.monotonic(), name, vote))
             return self.polled or self.votes.tally(project, vote)
@@ -216,7 +216,7 @@ async def test_a_refused_vote_is_logged_but_not_a_missing_leader(hall: Hall) -> 
     hall.claimed()
     with capture_logs() as logged:
         async with hall.voting():
-            hall.polled = not_admitted(Code.NO_LEADER, "there is no leader")
+            hall.polled = build_not_admitted(Code.NO_LEADER, "there is no leader")
             await hall.pass_time(REPEAT_SECONDS)
             assert logged == []
             hall.polled = Refused(Code.STALE_STATE, ("this is election 2",))

@@ -112,7 +112,7 @@ def test_a_node_that_installs_the_snapshot_of_a_peer_that_is_not_done_cleans_up(
 @pytest.mark.parametrize("failpoint", FAILPOINTS)
 def test_a_cleanup_goes_on_after_a_crash(group: Group, failpoint: str) -> None:
     plant(group)
-    exits.arm(f"cleanup.{failpoint}", 2, lambda: exits.fatal(exits.ExitCode.DISK, "a planted crash"))
+    exits.arm_failpoint(f"cleanup.{failpoint}", 2, lambda: exits.exit_fatally(exits.ExitCode.DISK, "a planted crash"))
     index = erase(group)
     group.run_until(lambda: len(group.live()) == 2)
     [crashed] = [host for host in group.hosts.values() if not host.alive]

@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
-from cluster.http.app import public_app
+from cluster.http.app import build_public_app
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Family, KeyValueBatch, Put
@@ -30,7 +30,7 @@ class Caller:
     def __init__(self, group: Group, host: NodeHost) -> None:
         self.group = group
         self.metrics = Metrics(host.node.chart)
-        self.app = public_app(host.node, self.metrics)
+        self.app = build_public_app(host.node, self.metrics)
         self.app.freeze()
 
     def get(self, path: str) -> tuple[int, Any]:
@@ -45,7 +45,7 @@ class Caller:
 
 def chain_of(host: NodeHost, project: str) -> dict[str, int]:
     """{state hash: sequence number} of all states that a project had."""
-    records = [wal.decode(data) for data in host.node.store.wal(project, 0, 10**6)]
+    records = [wal.decode_wal_record(data) for data in host.node.store.wal(project, 0, 10**6)]
     return {records[0].state_pre_hash: 0, **{record.state_post_hash: record.seq for record in records}}
 
 
@@ -110,12 +110,12 @@ def test_changes_stay_invisible_if_the_sync_fails(nodes: int) -> None:
         caller, seen = Caller(group, leader), list[Applied]()
         leader.node.on_applied.append(seen.append)
         node, position, cluster_hash = leader.node, leader.node.machine.position, leader.node.machine.cluster_hash
-        exposed = caller.metrics.exposition()
+        exposed = caller.metrics.render_prometheus_text()
         write = leader.kv.write
 
         def failing(batch: KeyValueBatch, *, sync: bool) -> None:
             if sync and any(isinstance(op, Put) and op.family is Family.LOG for op in batch.operations):
-                exits.fatal(ExitCode.DISK, "store write failed")
+                exits.exit_fatally(ExitCode.DISK, "store write failed")
             write(batch, sync=sync)
 
         leader.kv.write = failing  # type: ignore[method-assign]
@@ -127,5 +127,5 @@ def test_changes_stay_invisible_if_the_sync_fails(nodes: int) -> None:
         assert node.machine.project("gemini") is None
         assert (node.machine.position, node.machine.cluster_hash) == (position, cluster_hash)
         assert not seen and not any(isinstance(answer, Accepted) for answer in heard)
-        assert caller.metrics.exposition().split(b"swoosh_raft")[0] == exposed.split(b"swoosh_raft")[0]
+        assert caller.metrics.render_prometheus_text().split(b"swoosh_raft")[0] == exposed.split(b"swoosh_raft")[0]
         asked.cancel()

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import msgspec
 import pytest
 
-from cluster.network.outbound import Call, Outbound, Reply
+from cluster.network.outbound import OutboundCall, OutboundClient, Reply
 from cluster.node import automatic_votes
 from cluster.providers import agents, watchlist
 from cluster.providers.agents import AgentInviter
@@ -26,8 +26,8 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Code, FactAccepted, Refused
-from swoosh.proposal import to_sent
-from swoosh.regions.council import poll
+from swoosh.proposal import encode_for_log
+from swoosh.regions.council import build_poll
 from swoosh.state import ProjectRegions, as_project
 from tests.helpers.group import Group, NodeHost, accepted
 from tests.helpers.secrets import nothing_redacted
@@ -48,14 +48,14 @@ class Crowd:
         self._claiming: list[asyncio.Task[None]] = []
 
     def providers(self, host: NodeHost, rules: Any, _: Any) -> list[Provider]:
-        async def send(call: Call, patience: float) -> Reply:
+        async def send(call: OutboundCall, patience: float) -> Reply:
             self._hear(call)
             return Reply(202, {}, b"{}")
 
         whoosh = WhooshSettings(agents=PATTERNS, rebroadcast_seconds=REBROADCAST_S)
-        return [AgentInviter(whoosh, Outbound(rules, send), SeededEntropy(1), nothing_redacted)]
+        return [AgentInviter(whoosh, OutboundClient(rules, send), SeededEntropy(1), nothing_redacted)]
 
-    def _hear(self, call: Call) -> None:
+    def _hear(self, call: OutboundCall) -> None:
         name = (urlsplit(call.url).hostname or "").removesuffix(".agents.test")
         told = msgspec.json.decode(call.body or b"")
         assert self.group is not None
@@ -84,7 +84,7 @@ def claim(host: NodeHost, project: str, role: str, agent: str, election: int) ->
     assert held is not None
     key, behalf = f"legacy:{agent}:{role}:{election}", f"whoosh:{agent}"
     document = node.signer.sign_proposal_document(held, "COUNCIL_ROLE_CLAIMED", inputs, key=key, behalf=behalf)
-    return ProposalItem(to_sent(document))
+    return ProposalItem(encode_for_log(document))
 
 
 def put(group: Group, host: NodeHost, *items: Item) -> None:
@@ -184,9 +184,9 @@ def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pyt
             document = group._now(group.people.document("PROJECT_CREATED", inputs, project=name))
             accepted(group.propose(group.leading().name, group.people.item(document)))
         group.loop.run_until_complete(asyncio.sleep(seconds))
-        by_leader, by_all = Mock(wraps=poll), Mock(wraps=poll)
-        monkeypatch.setattr(agents, "poll", by_leader)
-        monkeypatch.setattr(automatic_votes, "poll", by_all)
+        by_leader, by_all = Mock(wraps=build_poll), Mock(wraps=build_poll)
+        monkeypatch.setattr(agents, "build_poll", by_leader)
+        monkeypatch.setattr(automatic_votes, "build_poll", by_all)
         group.loop.run_until_complete(asyncio.sleep(seconds))
         for looks, nodes in ((by_leader, 1), (by_all, 3)):
             assert {call.args[0] for call in looks.call_args_list} == set(forsaken)

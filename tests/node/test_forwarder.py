@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.network.outbound import Unreachable
+from cluster.network.outbound import UnreachableError
 from cluster.node.forwarder import (
     BUSY_ITEMS_MAX,
     BUSY_MESSAGES,
@@ -30,9 +30,9 @@ from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
 from swoosh import limits
-from swoosh.entry import BatchItem, Item, ProposalItem, answer_count, unpack_items
+from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_item_outcomes, unpack_items
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
-from swoosh.quorum import Vote
+from swoosh.quorum import SubmittedVote
 from tests.helpers.desk import KEYS, Desk
 from tests.helpers.electors import asked, cast
 from tests.helpers.peer_members import Papers
@@ -106,7 +106,7 @@ class Post:
         self.reply.set_result((status, msgspec.msgpack.encode(answers)))
 
     def break_off(self) -> None:
-        self.reply.set_exception(Unreachable("reset"))
+        self.reply.set_exception(UnreachableError("reset"))
 
 
 def submit(
@@ -208,13 +208,17 @@ async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
 
 
 async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
-    batches = [BatchItem("s", "s", (by(f"key {number}", 0),) * 16) for number in range(MESSAGE_ITEMS_MAX // 16 + 1)]
+    batches = [
+        SignedBatchItem("s", "s", (by(f"key {number}", 0),) * 16) for number in range(MESSAGE_ITEMS_MAX // 16 + 1)
+    ]
     calls = [submit(forwarder, batch) for batch in batches]
     await wake(clock)
     sizes = []
     for post in line.posts:
         data = b"".join([part async for part in post._body])
-        sizes.append([sum(map(answer_count, unpack_items(packed))) for _, _, packed in msgspec.msgpack.decode(data)])
+        sizes.append(
+            [sum(map(count_item_outcomes, unpack_items(packed))) for _, _, packed in msgspec.msgpack.decode(data)]
+        )
     assert sizes == [[16] * (MESSAGE_ITEMS_MAX // 16), [16]]
     for call in calls:
         call.cancel()
@@ -496,7 +500,7 @@ async def test_nothing_is_sent_to_a_leader_with_another_certificate(papers: Pape
 # --- votes ------------------------------------------------------------------------------------------------------------
 
 
-def ballot(desk: Desk, name: str) -> Vote:
+def ballot(desk: Desk, name: str) -> SubmittedVote:
     return cast(asked(desk.machine), desk.machine, KEYS[name].principal, KEYS[name].sign)
 
 
@@ -515,7 +519,7 @@ async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers
         assert isinstance(refused, Refused) and refused.code == Code.UNKNOWN_PROJECT
 
 
-@pytest.mark.parametrize("reply", [Unreachable("reset"), (500, b"oh"), (200, b"\xc1"), None])
+@pytest.mark.parametrize("reply", [UnreachableError("reset"), (500, b"oh"), (200, b"\xc1"), None])
 async def test_a_vote_without_an_answer_may_have_been_counted(
     line: Line, forwarder: Forwarder, clock: ManualClock, reply: tuple[int, bytes] | Exception | None
 ) -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from cluster import config
-from cluster.config import Config, Misconfigured
-from cluster.network.outbound import Blocked, OutboundRules
+from cluster.config import Misconfigured, NodeConfig
+from cluster.network.outbound import OutboundBlocked, OutboundRules
 from cluster.node import integrations_setup
 from cluster.providers.kaching import ClaimNames, Kaching, KachingSettings, RequestFields
 from cluster.providers.license import LicenseFile
@@ -35,7 +35,7 @@ def file(tmp_path: Path) -> Path:
     seal_for(tmp_path, "secret.age", "s3cret\n")
     here = ("127.0.0.1", 1)
     path = tmp_path / "swoosh.toml"
-    path.write_text(config.render(node="n1", cluster_id="c", http=here, peer=here, members={"n1": here}))
+    path.write_text(config.render_config_file(node="n1", cluster_id="c", http=here, peer=here, members={"n1": here}))
     return path
 
 
@@ -44,7 +44,7 @@ def add(file: Path, text: str) -> Path:
     return file
 
 
-def made(found: Config) -> tuple[OutboundRules, list[Provider]]:
+def made(found: NodeConfig) -> tuple[OutboundRules, list[Provider]]:
     """The rules for outbound traffic, and the providers."""
     rules = integrations_setup.build_outbound_rules(found, ManualClock())
     rules.closed = lambda project: None
@@ -53,45 +53,47 @@ def made(found: Config) -> tuple[OutboundRules, list[Provider]]:
 
 def faults(file: Path, text: str) -> str:
     with pytest.raises(Misconfigured) as found:
-        config.load(add(file, text), {})
+        config.load_config(add(file, text), {})
     return str(found.value)
 
 
 def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> None:
-    rules, (provider, policy, _) = made(config.load(file, {}))
+    rules, (provider, policy, _) = made(config.load_config(file, {}))
     assert isinstance(provider, LicenseFile) and isinstance(policy, PolicyInForce)
-    with pytest.raises(Blocked):
+    with pytest.raises(OutboundBlocked):
         rules.permit("kaching", "https://kaching.example/")
 
 
 def test_an_authority_replaces_the_file_and_is_reachable_without_a_license(file: Path) -> None:
-    found = config.load(add(file, KACHING), {})
+    found = config.load_config(add(file, KACHING), {})
     rules, (provider, *_) = made(found)
     assert isinstance(provider, Kaching)
     rules.permit("kaching", found.file.kaching.url)
-    with pytest.raises(Blocked, match=r"kaching\.example:80 is not an address"):
+    with pytest.raises(OutboundBlocked, match=r"kaching\.example:80 is not an address"):
         rules.permit("kaching", "http://kaching.example/")
 
 
 def test_the_first_checks_of_tool_servers_are_spread_in_time(file: Path) -> None:
     servers = "".join(f'[mcp.servers.{name}]\nurl = "https://{name}.example/mcp"\n' for name in ("a", "b", "c"))
-    _, providers = made(config.load(add(file, servers), {}))
+    _, providers = made(config.load_config(add(file, servers), {}))
     delays = [each._delay for each in providers if isinstance(each, ToolProbe)]
     assert delays == [0, 5 / 3, 10 / 3]
 
 
 def test_agents_are_asked_if_whoosh_is_configured(file: Path) -> None:
-    rules, providers = made(replace(config.load(file, {}), whoosh=WhooshSettings(agents=("*.agents.test:9000",))))
+    rules, providers = made(
+        replace(config.load_config(file, {}), whoosh=WhooshSettings(agents=("*.agents.test:9000",)))
+    )
     assert [each.name for each in providers] == ["license", "agents", "policy", "retention"]
     rules.permit("agents", "http://ada.agents.test:9000/health")
-    with pytest.raises(Blocked, match=r"whoosh\.agents"):
+    with pytest.raises(OutboundBlocked, match=r"whoosh\.agents"):
         rules.permit("agents", "http://ada.elsewhere.test:9000/health")
 
 
 def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
     claims = '[kaching.claims]\nstatus = "state"\nnonce = ""\n'
     names = claims + '[kaching.request]\nnode_id = "node"\n[kaching.statuses]\nok = "active"\n'
-    found = config.load(add(file, KACHING + 'path = "/l/{license_id}?full=1"\n' + names), {})
+    found = config.load_config(add(file, KACHING + 'path = "/l/{license_id}?full=1"\n' + names), {})
     (terms,) = (each for each in found.systems if isinstance(each, KachingSettings) and each.url)
     assert terms.token_url == "https://Kaching.example/l/CHORUS%2FDEV%201?full=1"
     assert (terms.secret, terms.public_key) == ("s3cret", "ab" * 32)
@@ -100,13 +102,15 @@ def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
 
 
 def test_a_variable_can_set_the_authority(file: Path) -> None:
-    found = config.load(add(file, KACHING), {"SWOOSH_KACHING_LICENSE_ID": "l", "SWOOSH_KACHING_CLAIMS_STATUS": "s"})
+    found = config.load_config(
+        add(file, KACHING), {"SWOOSH_KACHING_LICENSE_ID": "l", "SWOOSH_KACHING_CLAIMS_STATUS": "s"}
+    )
     assert (found.file.kaching.license_id, found.file.kaching.claims.status) == ("l", "s")
 
 
 def test_an_unencrypted_secret_gives_a_notice(file: Path) -> None:
-    assert config.load(add(file, KACHING), {}).notices == ()
-    [notice] = config.load(file, {"SWOOSH_KACHING_URL": "http://kaching.example"}).notices
+    assert config.load_config(add(file, KACHING), {}).notices == ()
+    [notice] = config.load_config(file, {"SWOOSH_KACHING_URL": "http://kaching.example"}).notices
     assert "sent unencrypted" in notice
 
 

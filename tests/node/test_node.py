@@ -15,7 +15,7 @@ from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Family, KeyValueBatch
 from swoosh.hashing import digest
-from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, not_admitted, unknown
+from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable, build_not_admitted, build_unknown_outcome
 from swoosh.state import as_project
 from tests.helpers.group import Group, NodeHost, accepted, activation, restart
 from tests.helpers.raft_group import append
@@ -57,7 +57,7 @@ def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost, monkeypa
 
     async def first_attempt(*_: object) -> list[Answer]:
         monkeypatch.undo()
-        return [unknown("leadership was lost while it was on its way")]
+        return [build_unknown_outcome("leadership was lost while it was on its way")]
 
     monkeypatch.setattr(leader.node.submitter, "_submit_once", first_attempt)
     again = leader.node.submitter.submit([too_early], leader.clock.monotonic() + 5)
@@ -185,14 +185,14 @@ def test_requests_are_held_through_an_election(group: Group) -> None:
     [
         (Refused(Code.STALE_STATE, ("HEAD moved",)), Code.STALE_STATE),
         (Refused(Code.GUARD_REJECTED, ("not now",)), Code.OUTCOME_UNKNOWN),
-        (not_admitted(Code.NO_LEADER, "it does not lead"), Code.OUTCOME_UNKNOWN),
+        (build_not_admitted(Code.NO_LEADER, "it does not lead"), Code.OUTCOME_UNKNOWN),
     ],
 )
 def test_a_refusal_counts_only_if_it_also_rules_out_an_earlier_attempt(
     group: Group, monkeypatch: pytest.MonkeyPatch, second: Answer, told: Code
 ) -> None:
     follower = group.others(group.leading())[0]
-    answers = [unknown("no answer")]
+    answers = [build_unknown_outcome("no answer")]
 
     async def submit(*_: object, **__: object) -> list[Answer]:
         return [answers.pop() if answers else second]
@@ -212,7 +212,7 @@ def test_a_proposal_whose_answer_was_lost_is_sent_again_and_applied_once(monkeyp
             answers = await submit(*arguments, **options)
             if not lost:
                 lost.extend(answers)
-                return [unknown("no answer")]
+                return [build_unknown_outcome("no answer")]
             return answers
 
         monkeypatch.setattr(follower.node._forwarder, "submit", loses_one)

@@ -6,11 +6,11 @@ import pytest
 from msgspec import structs
 
 from cluster.http import health
-from cluster.network.outbound import Unreachable
+from cluster.network.outbound import UnreachableError
 from cluster.node import unfit_leader
 from cluster.node.forwarder import SUBMIT
 from cluster.node.peer_checks import CHECK
-from cluster.security.secret_files import Secret
+from cluster.security.secret_files import SecretString
 from tests.helpers.group import Group, Neighbours, accepted
 
 
@@ -28,7 +28,7 @@ def ways(monkeypatch):
 
 
 async def refused(clock, path):
-    raise Unreachable("connection refused")
+    raise UnreachableError("connection refused")
 
 
 async def silent(clock, path):
@@ -44,7 +44,7 @@ def ready(group):
 
 
 def status(group, name):
-    return health.status_of(group.node(name), health.quorum_of(group.node(name)))
+    return health.compute_health_status(group.node(name), health.compute_quorum_status(group.node(name)))
 
 
 @pytest.mark.parametrize(("fault", "seconds"), [(refused, 6), pytest.param(silent, 15, marks=pytest.mark.extended)])
@@ -149,7 +149,7 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
     def use(name, *tokens):
         node = group.node(name)
         file = structs.replace(node.config.file, http=structs.replace(node.config.file.http, read_tokens="tokens.age"))
-        config = replace(node.config, file=file, read_tokens=tuple(map(Secret, tokens)))
+        config = replace(node.config, file=file, read_tokens=tuple(map(SecretString, tokens)))
         group.later(0, lambda: group.host(name).run(lambda: node.reconfigure(config)))
 
     with Group(9) as group:
@@ -163,7 +163,7 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
             "n1": {"http.read_tokens": ["n2"]},
             "n2": {"http.read_tokens": ["n0", "n1"]},
         }
-        assert health.gauges(group.node("n2"), watchers=0).settings_differ["http.read_tokens"] == 2
+        assert health.collect_node_gauges(group.node("n2"), watchers=0).settings_differ["http.read_tokens"] == 2
         assert len(ready(group)) == 3 and {status(group, name) for name in group.names} == {"healthy"}
         use("n2", "kept")
         group.run(3)

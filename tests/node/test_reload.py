@@ -10,13 +10,13 @@ import pytest
 
 from chaos.workload.solo import key_of
 from cluster import config
-from cluster.config import Config, Misconfigured
+from cluster.config import Misconfigured, NodeConfig
 from cluster.node import reload
 from cluster.providers.issue_settings import IssueSettings
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
-from cluster.security.secret_files import Secret
+from cluster.security.secret_files import SecretString
 from swoosh.principal import NODE_ROLES
 from tests.helpers.group import Group, accepted
 from tests.helpers.policy_file import POLICY
@@ -25,36 +25,36 @@ from tests.helpers.terminal import swoosh
 
 def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
-    home, taken = tmp_path / "c" / "node-1", list[Config]()
+    home, taken = tmp_path / "c" / "node-1", list[NodeConfig]()
 
-    def reconfigure(found: Config) -> bool:
+    def reconfigure(found: NodeConfig) -> bool:
         if differs := found != (held, *taken)[-1]:
             taken.append(found)
         return differs
 
-    held = config.load(home / "swoosh.toml")
+    held = config.load_config(home / "swoosh.toml")
     watch = reload.watch_config(home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock())
-    watch.look()
-    assert taken == [] and watch.trouble is None
+    watch.reload_if_changed()
+    assert taken == [] and watch.reload_problem is None
     text = (home / "swoosh.toml").read_text()
     (home / "swoosh.toml").write_text(text + '\n[policy]\nfile = "../policies/ours"\n')
-    watch.look()
+    watch.reload_if_changed()
     assert taken == [], "the file that it names is missing"
-    assert re.search("corrected before the next start: .*policies/ours: No such file", watch.trouble or "")
+    assert re.search("corrected before the next start: .*policies/ours: No such file", watch.reload_problem or "")
     (tmp_path / "c" / "policies").mkdir()
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY)
-    watch.look()
-    assert [found.policy.version for found in taken] == ["2026-11-21"] and watch.trouble is None
-    assert config.load(home / "swoosh.toml", held=taken[0]) == taken[0], "or each start reloads"
+    watch.reload_if_changed()
+    assert [found.policy.version for found in taken] == ["2026-11-21"] and watch.reload_problem is None
+    assert config.load_config(home / "swoosh.toml", held=taken[0]) == taken[0], "or each start reloads"
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY.replace("2026-11-21", "2026-11-22"))
-    watch.look()
+    watch.reload_if_changed()
     assert taken[-1].policy.version == "2026-11-22", "whatever its name, and wherever it is"
 
 
 def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     file = tmp_path / "c" / "node-1" / "swoosh.toml"
-    text, held = file.read_text(), config.load(file)
+    text, held = file.read_text(), config.load_config(file)
     with Group(1, nodes=1) as group:
         host = group.leading()
         node = host.node
@@ -76,12 +76,12 @@ def test_a_directory_that_is_away_for_a_moment_changes_nothing(tmp_path: Path) -
     home.mkdir()
     (home / "a").write_text("1")
     watch = FileWatch(lambda: tuple(home.iterdir()), lambda: taken.append(1), ManualClock(), what="files")
-    watch.look()
+    watch.reload_if_changed()
     assert taken == [1], "they may have changed before they were watched"
     home.rename(tmp_path / "away")
-    watch.look()
+    watch.reload_if_changed()
     (tmp_path / "away").rename(home)
-    watch.look()
+    watch.reload_if_changed()
     assert taken == [1]
 
 
@@ -91,7 +91,7 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
         host = group.leading()
         node = host.node
 
-        async def reconfigure(found: Config) -> bool:
+        async def reconfigure(found: NodeConfig) -> bool:
             return node.reconfigure(found)
 
         document = {"brief": "acme_12345678"}
@@ -99,8 +99,8 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
         renewed = replace(
             node.config,
             policy=config.policy(tmp_path / "policy.toml"),
-            read_tokens=(Secret("new"),),
-            issues=IssueSettings(github_secret=Secret("new")),
+            read_tokens=(SecretString("new"),),
+            issues=IssueSettings(github_secret=SecretString("new")),
         )
         taken = [group.call(host, reconfigure(renewed)) for _ in range(2)]
         group.run_until(lambda: all(each.done() for each in taken))
@@ -114,7 +114,7 @@ def test_a_node_signs_only_with_a_key_that_the_cluster_knows() -> None:
         node = group.leading().node
         before = node.signer.principal
         with pytest.raises(Misconfigured, match="has no role node yet: swoosh identity add") as refused:
-            node.set_signing_key(NodeKey.of(key_of("stranger")))
+            node.set_signing_key(NodeKey.from_private_key(key_of("stranger")))
         advised = re.findall(r"--role '?([\w:*]+)", str(refused.value))
         assert tuple(advised) == NODE_ROLES, "as `swoosh init` gives them"
         assert node.signer.principal == before

@@ -20,7 +20,7 @@ from cluster.storage.archive import MemoryFolder
 from cluster.storage.store import Store
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.state import Retention
+from swoosh.state import RetentionRegion
 from tests.helpers.group import Group, accepted
 
 PERIOD = 2.0
@@ -109,7 +109,7 @@ def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkey
     accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
     site.group.run(PERIOD)
     monkeypatch.setattr(remover, "_get_project", whole := Mock())
-    monkeypatch.setattr(Store, "retention", row := Mock(return_value=Retention()))
+    monkeypatch.setattr(Store, "retention", row := Mock(return_value=RetentionRegion()))
     site.group.run(2 * PERIOD)
     assert not (whole.called or row.called)
 
@@ -158,7 +158,7 @@ def test_a_leader_that_dies_between_archiving_and_removing_loses_nothing(site, p
         victim.kill()
         raise ProcessEnded
 
-    exits.arm(place, 1, die)
+    exits.arm_failpoint(place, 1, die)
     site.set_period()
     site.group.run_until(lambda: not victim.alive, 2 * PERIOD)
     site.comes_to_rest()

@@ -123,7 +123,7 @@ class Town:
         def strike() -> None:
             leader = self.group.leader()
             if leader is None:
-                exits.arm(place, 1, strike)
+                exits.arm_failpoint(place, 1, strike)
                 return
             live = self.group.live()
             hosts = {"leader": [leader], "follower": [h for h in live if h is not leader][:1], "everybody": live}[
@@ -139,10 +139,10 @@ class Town:
                 raise ProcessEnded
 
         def arm() -> None:
-            exits.arm(place, 1, strike)
+            exits.arm_failpoint(place, 1, strike)
 
         if after:
-            exits.arm(after, 1, arm)
+            exits.arm_failpoint(after, 1, arm)
         else:
             arm()
 
@@ -198,7 +198,7 @@ def test_a_second_crash_during_recovery_changes_nothing(first: str, second: str)
             made.dies("leader", first, then=lambda: made.dies("leader", second))
             made.request(direction)
             made.comes_to_rest(direction)
-            exits.disarm()  # the second edge may lie behind what the first death left to do
+            exits.disarm_failpoints()  # the second edge may lie behind what the first death left to do
         assert made.deaths.count(f"leader {first}") >= 2
         check_effects(made, *DIRECTIONS)
 
@@ -214,7 +214,7 @@ def test_a_late_call_of_a_replaced_leader_is_refused() -> None:
     with town(4) as made:
         group, old, left = made.group, made.leader(), list[bool]()
         slow(made.ways[old.name], 6.0)
-        exits.arm("effect.committed", 1, lambda: left.append(True))
+        exits.arm_failpoint("effect.committed", 1, lambda: left.append(True))
         made.request("provision")
         group.run_until(lambda: bool(left))
         group.isolate(old)
@@ -248,7 +248,7 @@ def test_two_leaders_send_the_same_request() -> None:
         for name, way in made.ways.items():
             if name != old.name:
                 slow(way, 1.0)
-        exits.arm("effect.answered", 1, lambda: group.isolate(old))
+        exits.arm_failpoint("effect.answered", 1, lambda: group.isolate(old))
         made.request("provision")
         group.run_until(lambda: len(made.site.calls) == 2)
         group.heal()
@@ -265,7 +265,7 @@ def test_a_receiver_that_dies_after_storing_a_request_finishes_it_after_a_restar
             made.group.later(3.0, made.site.start)
             raise Dead
 
-        exits.arm("receiver.written", 1, die)
+        exits.arm_failpoint("receiver.written", 1, die)
         made.request("provision")
         made.group.run_until(lambda: made.rests("provision"), 60.0)
         assert len(made.site.calls) == 1, "the first was never answered"

@@ -39,7 +39,7 @@ def digests(home, table, content):
     shutil.copy(home / "swoosh.toml", home / "tried.toml")
     with (home / "tried.toml").open("a") as file:
         file.write(f"\n{table}\n")
-    return SettingDigests(config.load(home / "tried.toml"))
+    return SettingDigests(config.load_config(home / "tried.toml"))
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from cluster.node.unfit_leader import UNLICENSED_SECONDS, LeaderFitness
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, Refused
-from swoosh.state import Boot, as_project
+from swoosh.state import BootRegion, as_project
 from tests.helpers.group import Group, accepted
 
 LIFE_MS = 600_000
@@ -44,7 +44,7 @@ class License:
             await leadership.clock.sleep(1.0)
 
 
-def boot(group: Group, name: str) -> Boot:
+def boot(group: Group, name: str) -> BootRegion:
     """How far a node knows the project to be booted."""
     project = group.node(name).machine.project("atlas")
     assert project is not None

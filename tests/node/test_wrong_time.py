@@ -36,7 +36,7 @@ def accept_clocks(group: Group) -> Answer:
     leader = group.leading()
     wall_ms = leader.clock.wall_us() // 1000
     chart = group.node(leader.name).machine.chart
-    transition, inputs = log_time.acceptance(chart, wall_ms, leader.raft.log_ahead_us // 1000)
+    transition, inputs = log_time.build_clock_acceptance(chart, wall_ms, leader.raft.log_ahead_us // 1000)
     return group.propose(leader.name, group.command(leader.name, transition, inputs))
 
 
@@ -46,7 +46,7 @@ def stamps(group: Group) -> list[int]:
     found = {
         record.index: record.timestamp
         for project in group.node(name).machine.project_ids()
-        for record in map(wal.decode, group.records(name, project))
+        for record in map(wal.decode_wal_record, group.records(name, project))
     }
     return [found[index] for index in sorted(found)]
 

@@ -41,7 +41,7 @@ def leads_on(at: At) -> None:
         assert len(made) < MOVES_MAX, f"no next window: {[each.transition for each in made]}"
     is_paused = at.r.pause.phase == "PAUSED" or at.r.tasks.rules.paused
     if not is_paused and not at.r.environment.withdrawn_by and at.seats > 1:
-        assert at.solo.principals["op"] not in {wal.decode(data).signer for data in since(at.solo, fork)}
+        assert at.solo.principals["op"] not in {wal.decode_wal_record(data).signer for data in since(at.solo, fork)}
 
 
 def since(before: Solo, after: Solo) -> list[bytes]:

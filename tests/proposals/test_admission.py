@@ -13,11 +13,11 @@ from cluster.config import packaged_chart
 from cluster.proposals.admission import Admission
 from swoosh import canonical, limits, signing
 from swoosh.chart import Chart
-from swoosh.entry import BatchItem, FactItem, ProposalItem, weight
+from swoosh.entry import FactItem, ProposalItem, SignedBatchItem, measure_item_bytes
 from swoosh.hashing import digest
 from swoosh.machine import Machine
 from swoosh.outcome import Code, Refused
-from swoosh.principal import name_of
+from swoosh.principal import format_principal
 from swoosh.signing import vote_preimage
 
 
@@ -34,9 +34,9 @@ class Gate:
         preimage = signing.proposal_preimage(document, self.solo.machine.cluster_id)
         return {**document, "signature": signing.sign(self.solo.keys[signer], preimage)}
 
-    def batch(self, documents: list[dict[str, Any]], signer: str) -> BatchItem | Refused:
+    def batch(self, documents: list[dict[str, Any]], signer: str) -> SignedBatchItem | Refused:
         signature = signing.sign(
-            self.solo.keys[signer], signing.batch_preimage(documents, self.solo.machine.cluster_id)
+            self.solo.keys[signer], signing.build_batch_preimage(documents, self.solo.machine.cluster_id)
         )
         return self.admission.check_batch(
             {"proposals": documents, "signer": self.solo.principals[signer], "signature": signature}
@@ -82,7 +82,7 @@ def test_a_caller_that_signs_for_the_cluster_before_a_restore_is_told(gate: Gate
         ({"signature": "AAAA"}, Code.BAD_SIGNATURE),
         ({"hlc": "2026-01-01T00:00:00.001+00:00#0"}, Code.BAD_SIGNATURE),
         ({"project": "elsewhere"}, Code.BAD_SIGNATURE),
-        ({"signer": name_of(bytes(32))}, Code.UNKNOWN_SIGNER),
+        ({"signer": format_principal(bytes(32))}, Code.UNKNOWN_SIGNER),
         ({"current_state_hash": "@prev"}, Code.MALFORMED),
         ({"inputs": {"reason": "another"}}, Code.INPUTS_HASH_MISMATCH),
     ],
@@ -130,7 +130,7 @@ def test_a_fact_that_guards_would_misunderstand_is_refused(
 
 
 def test_a_finding_has_a_word_that_the_chart_in_force_understands() -> None:
-    for chart in packaged_chart().every():
+    for chart in packaged_chart().list_all_charts():
         gate = Gate(chart=chart)
         sent = gate.solo.fact_item("finding", "default", {"rule": "leaked-key", "severity": "critical"}).sent
         judged = gate.admission.check_fact(canonical.parse(sent))
@@ -186,7 +186,7 @@ def _without_signature(item: ProposalItem) -> dict[str, Any]:
 def test_a_batch_is_one_item_under_one_signature(gate: Gate) -> None:
     documents = [gate.solo.document("CONTROL_PAUSED", {"reason": "x"}) for _ in range(3)]
     item = gate.batch(documents, "op")
-    assert isinstance(item, BatchItem) and len(item.proposals) == 3
+    assert isinstance(item, SignedBatchItem) and len(item.proposals) == 3
     assert code_of(gate.batch(documents, "pol")) is Code.MALFORMED
     assert code_of(gate.batch([{**documents[0], "signature": "AAAA"}], "op")) is Code.MALFORMED
     assert code_of(gate.batch([], "op")) is Code.TOO_LARGE
@@ -203,7 +203,7 @@ def test_a_batch_too_large_for_an_entry_is_refused(gate: Gate) -> None:
     assert sum(len(canonical.encode(each)) for each in documents) <= limits.ENTRY_BYTES_MAX
     assert code_of(gate.batch(documents, "op")) is Code.TOO_LARGE
     smaller = gate.batch(documents[: fitting // 2], "op")
-    assert isinstance(smaller, BatchItem) and weight(smaller) <= limits.ENTRY_BYTES_MAX + 1_024
+    assert isinstance(smaller, SignedBatchItem) and measure_item_bytes(smaller) <= limits.ENTRY_BYTES_MAX + 1_024
 
 
 def _votes(solo: Solo, motion: str, election: int, members: str, *, count: int) -> list[dict[str, Any]]:
@@ -211,7 +211,7 @@ def _votes(solo: Solo, motion: str, election: int, members: str, *, count: int) 
     keys = [Ed25519PrivateKey.from_private_bytes(number.to_bytes(32)) for number in range(1, count + 1)]
     return [
         {
-            "voter": name_of(key.public_key().public_bytes_raw()),
+            "voter": format_principal(key.public_key().public_bytes_raw()),
             "vote": motion,
             "signature": signing.sign(key, preimage),
         }
@@ -228,7 +228,7 @@ def test_the_leader_checks_signatures_on_keys_councils_and_policy_itself(gate: G
     assert gate.admission.recheck(sound) is None
     assert gate.admission.recheck(plain) is None, "verified once, where it was taken"
     assert gate.admission.recheck(forged) is not None
-    assert gate.admission.recheck(BatchItem(gate.solo.principals["op"], "AAAA", (forged,))) is not None
+    assert gate.admission.recheck(SignedBatchItem(gate.solo.principals["op"], "AAAA", (forged,))) is not None
 
 
 def test_the_leader_does_not_accept_forged_votes(gate: Gate) -> None:

@@ -11,8 +11,8 @@ from msgspec import structs
 from chaos.workload.solo import Solo, the_chart
 from cluster.proposals.project_quota import ProjectQuota
 from swoosh.entry import ProposalItem
-from swoosh.errors import Corrupt
-from swoosh.machine import Layer
+from swoosh.errors import CorruptDataError
+from swoosh.machine import StateOverlay
 from swoosh.outcome import Answer, Code, Refused
 from swoosh.reducer import Place
 from tests.helpers.group import Group, accepted
@@ -74,7 +74,7 @@ def test_a_follower_counts_projects_but_never_refuses() -> None:
 
 
 def test_a_stored_count_that_cannot_be_read_is_damage() -> None:
-    with pytest.raises(Corrupt):
+    with pytest.raises(CorruptDataError):
         ProjectQuota(the_chart(), [b"{}"], MOST)
 
 
@@ -87,6 +87,6 @@ def test_the_quota_applies_to_the_principal_a_node_signs_for() -> None:
         return solo.item(solo.document("PROJECT_CREATED", {"brief": "x"}, **how))
 
     creators.on_applied(solo.apply(wanted("first")))
-    trial = Layer(solo.machine, solo.chart)
-    trial.judge(Place(solo.machine.position.index + 1, 1, solo.machine.position.stamp_us + 1), wanted("second"))
+    trial = StateOverlay(solo.machine, solo.chart)
+    trial.evaluate_item(Place(solo.machine.position.index + 1, 1, solo.machine.position.stamp_us + 1), wanted("second"))
     assert "whoosh:dev has created 1" in (creators.find_excess(trial, Counter()) or "")

@@ -30,11 +30,11 @@ from cluster.raft.driver import CommitResult, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
 from cluster.runtime.clock import ManualClock
 from swoosh import catalog, log_time, proposal
-from swoosh.entry import DeliveredItem, Item, ProposalItem, decode
+from swoosh.entry import Item, OutboxDeliveredItem, ProposalItem, decode_entry
 from swoosh.errors import InvariantBroken
 from swoosh.hashing import digest
 from swoosh.machine import Applied
-from swoosh.outcome import Accepted, Answer, Change, Code, Refused, Unavailable
+from swoosh.outcome import Accepted, Answer, Code, FieldChange, Refused, Unavailable
 from swoosh.proposal import CLUSTER
 from tests.helpers.running import turns
 
@@ -187,7 +187,7 @@ async def test_waiting_proposals_share_an_entry_and_are_answered_in_order(leader
     first = await leader.ask(leader.created("a"), leader.stale(), leader.created("b"))
     second = await leader.ask(leader.created("c"))
     data = await leader.gather()
-    assert data is not None and len(decode(data).items) == 3
+    assert data is not None and len(decode_entry(data).items) == 3
     assert await leader.gather() is None
     await leader.commit()
     a, stale, b = await first
@@ -320,7 +320,7 @@ async def test_a_leader_that_cannot_write_stamps_accepts_nothing(leader: Leader)
 
 async def test_an_order_to_accept_the_clocks_waits_while_others_are_refused(leader: Leader) -> None:
     leader.raft.clock_problem = "all clocks jumped"
-    transition, inputs = log_time.acceptance(leader.solo.chart, leader.solo.now_ms, 0)
+    transition, inputs = log_time.build_clock_acceptance(leader.solo.chart, leader.solo.now_ms, 0)
     accepting = leader.solo.document(transition, inputs, project=CLUSTER, signer="admin")
     order = await leader.ask(leader.solo.item(accepting))
     assert unavailable(await one(await leader.ask(leader.paused()))) == (Code.CLOCK, False)
@@ -474,7 +474,11 @@ async def projects(leader: Leader) -> list[str]:
     data = await leader.gather()
     assert data is not None
     await leader.commit()
-    return [proposal.decode(item.sent).project for item in decode(data).items if isinstance(item, ProposalItem)]
+    return [
+        proposal.decode_proposal(item.sent).project
+        for item in decode_entry(data).items
+        if isinstance(item, ProposalItem)
+    ]
 
 
 async def settled(asked: asyncio.Task[list[Answer]], leader: Leader) -> list[Answer]:
@@ -529,7 +533,7 @@ async def test_an_entry_never_exceeds_the_size_limit_of_consensus(leader: Leader
 async def test_an_entry_with_notes_does_not_exceed_it_either(leader: Leader) -> None:
     voters = tuple(f"{number:064x}" for number in range(6_500))
     asked = await leader.ask(leader.created("p", "x" * 60_000)._replace(voters=voters))
-    note = DeliveredItem("bubble", tuple((f"{number:064}", number) for number in range(1_000)))
+    note = OutboxDeliveredItem("bubble", tuple((f"{number:064}", number) for number in range(1_000)))
     leader.proposals.enqueue_note(note, lambda committed: None)
     noted, proposed = await leader.gather(), await leader.gather()
     assert noted is not None and proposed is not None and len(noted) + len(proposed) > COMMAND_BYTES_MAX
@@ -611,7 +615,7 @@ async def test_a_dry_run_gets_a_confirmed_verdict_and_changes_nothing(leader: Le
     await leader.confirm()
     verdict = accepted(await one(asked))
     assert verdict.state_pre_hash == head
-    assert Change("Pause.Phase", "RUNNING", "PAUSED") in (verdict.changes or ())
+    assert FieldChange("Pause.Phase", "RUNNING", "PAUSED") in (verdict.changes or ())
     again = await leader.ask(wet)
     await leader.gather()
     await leader.commit()
@@ -623,7 +627,7 @@ async def test_a_dry_run_sees_earlier_proposals_and_does_not_affect_later_ones(l
     _ = await leader.ask(leader.paused())
     dry = await leader.ask(leader.paused(), dry_run=True)
     data = await leader.gather()
-    assert data is not None and len(decode(data).items) == 1
+    assert data is not None and len(decode_entry(data).items) == 1
     await leader.commit()
     assert refused(await one(dry)) is Code.STALE_STATE
 
@@ -714,7 +718,7 @@ async def test_projects_in_flight_and_in_the_same_entry_count_towards_the_quota(
     await leader.gather()
     third, fourth = await leader.ask(leader.created("c")), await leader.ask(leader.created("d"))
     data = await leader.gather()
-    assert data is not None and len(decode(data).items) == 1
+    assert data is not None and len(decode_entry(data).items) == 1
     await leader.commit()
     await leader.commit()
     assert accepted(await one(first)) and accepted(await one(third))

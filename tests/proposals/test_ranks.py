@@ -1,7 +1,7 @@
 """The order of those that wait: each caller in its turn."""
 
 from cluster.proposals.ranks import REMEMBERED, FairRanks, caller_of
-from swoosh.entry import BatchItem, FactItem, ProposalItem
+from swoosh.entry import FactItem, ProposalItem, SignedBatchItem
 
 
 def test_the_first_item_of_each_caller_goes_before_the_second_of_any() -> None:
@@ -50,6 +50,6 @@ def test_newcomers_without_end_neither_overtake_a_caller_for_ever_nor_fill_the_m
 
 def test_who_sends_an_item() -> None:
     proposal = ProposalItem(b'{"signer": "ivy", "project": "p"}')
-    assert caller_of(proposal) == caller_of(BatchItem("ivy", "", (proposal,))) == "ivy"
+    assert caller_of(proposal) == caller_of(SignedBatchItem("ivy", "", (proposal,))) == "ivy"
     assert caller_of(FactItem(b'{"provider": "license"}')) == "license"
     assert caller_of(ProposalItem(b"\xff")) == ""

@@ -13,8 +13,8 @@ from structlog.testing import capture_logs
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Leadership
 from cluster.security.node_key import NodeKey
-from cluster.shhh.policy import BUILT_IN, decode
-from cluster.shhh.report import quarantining
+from cluster.shhh.policy import BUILT_IN, decode_policy
+from cluster.shhh.report import select_quarantining_findings
 from cluster.shhh.scanner import Scanner
 from cluster.storage.kv import Family
 from swoosh import canonical, signing
@@ -51,7 +51,7 @@ def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
         item = node.admission.check_proposal(document)
         assert not isinstance(item, Refused), item
         deadline = node.clock.monotonic() + 10
-        grave = quarantining(node.secret_check.scan_request(document))
+        grave = select_quarantining_findings(node.secret_check.scan_request(document))
         if not grave:
             return await node.submitter.submit([item], deadline)
         refused = await node.secret_check.refuse(document, grave, deadline, dry_run=False)
@@ -99,7 +99,7 @@ def test_a_secret_sent_to_any_node_is_stored_nowhere_and_quarantines_the_project
 
 def test_the_leader_records_its_policy_and_nodes_with_another_one_report_it(group: Group) -> None:
     leader = started(group)
-    other = decode({"version": "other"})
+    other = decode_policy({"version": "other"})
 
     async def observed() -> list[Answer]:
         provider = PolicyInForce(Scanner(BUILT_IN))
@@ -146,7 +146,7 @@ def test_facts_of_providers_are_stored_without_secrets(group: Group) -> None:
 
 def _leadership(group: Group, host: NodeHost) -> Leadership:
     """A node's say, under a key that may sign facts; that of a node in this group may not."""
-    node, key = host.node, NodeKey.of(group.people.keys["probe"])
+    node, key = host.node, NodeKey.from_private_key(group.people.keys["probe"])
     return Leadership(
         node.raft.term,
         node.machine,

@@ -13,7 +13,7 @@ from cluster.providers.hmmm_votes import Tally, VoteCollector, build_certificate
 from swoosh import entry, signing
 from swoosh.entry import FactItem
 from swoosh.outcome import Accepted, FactAccepted, ItemOutcome, Refused
-from swoosh.principal import key_of, name_of
+from swoosh.principal import format_principal, parse_public_key
 from tests.helpers.electors import asked, cast
 from tests.helpers.spellings import spellings
 from tests.providers.elections import elected
@@ -32,7 +32,7 @@ class House:
         self.admission = Admission(solo.machine, insecure=False)
 
     def spelled(self, name: str) -> str:
-        return spellings(key_of(self.solo.principals[name]) or b"")[self._form]
+        return spellings(parse_public_key(self.solo.principals[name]) or b"")[self._form]
 
     def propose(self, transition: str, inputs: dict[str, Any], by: str, **how: Any) -> ItemOutcome:
         """Signed by a person under the spelling; as the node takes it."""
@@ -40,7 +40,7 @@ class House:
         covered = signing.proposal_preimage(document, self.solo.machine.cluster_id)
         item = self.admission.check_proposal({**document, "signature": signing.sign(self.solo.keys[by], covered)})
         assert not isinstance(item, Refused), item
-        assert entry.signers_of(item) == [self.solo.principals[by]]
+        assert entry.list_item_signers(item) == [self.solo.principals[by]]
         (outcome,) = self.solo.apply(item).outcomes
         return outcome
 
@@ -51,7 +51,7 @@ def test_proposals_and_commands_accept_every_form_of_a_signer(form: str) -> None
     assert isinstance(created, Accepted)
     zoe = {"name": "zoe", "principal": spellings(bytes(32))[form], "roles": ["agent"]}
     assert isinstance(house.propose("IDENTITY_ADDED", zoe, "root"), Accepted)
-    assert house.solo.machine.registry.identity(name_of(bytes(32))) is not None
+    assert house.solo.machine.registry.identity(format_principal(bytes(32))) is not None
     revoked = house.propose("IDENTITY_REVOKED", {"principal": house.spelled("ivy")}, "root")
     assert isinstance(revoked, Accepted)
     assert house.solo.machine.registry.identity(house.solo.principals["ivy"]) is None
@@ -60,12 +60,12 @@ def test_proposals_and_commands_accept_every_form_of_a_signer(form: str) -> None
 def test_batches_accept_every_form_of_a_signer(form: str) -> None:
     """The batch names its signer in one way and its members in others: one key signs."""
     house = House(Solo(the_chart()), form)
-    solo, names = house.solo, spellings(key_of(house.solo.principals["pam"]) or b"").values()
+    solo, names = house.solo, spellings(parse_public_key(house.solo.principals["pam"]) or b"").values()
     members = [
         solo.document("PROJECT_CREATED", {"brief": "b"}, project=f"p{number}", signer=name)
         for number, name in enumerate(names)
     ]
-    signature = signing.sign(solo.keys["pam"], signing.batch_preimage(members, solo.machine.cluster_id))
+    signature = signing.sign(solo.keys["pam"], signing.build_batch_preimage(members, solo.machine.cluster_id))
     item = house.admission.check_batch({"proposals": members, "signer": house.spelled("pam"), "signature": signature})
     assert not isinstance(item, Refused), item
     assert all(isinstance(outcome, Accepted) for outcome in solo.apply(item).outcomes)
@@ -77,7 +77,7 @@ def test_facts_accept_every_form_of_signer_and_subject(form: str) -> None:
     now = {"observed_at": solo.now_ms, "seq": 1, "expires_at": solo.now_ms + 60_000}
     about = {"kind": "agent", "subject": house.spelled("alice"), "body": {"name": "al"}}
     document = {**now, **about, "provider": house.spelled("probe")}
-    covered = signing.fact_preimage(document, solo.machine.cluster_id)
+    covered = signing.build_fact_preimage(document, solo.machine.cluster_id)
     item = house.admission.check_fact({**document, "signature": signing.sign(solo.keys["probe"], covered)})
     assert isinstance(item, FactItem), item
     (outcome,) = solo.apply(item).outcomes

@@ -19,13 +19,13 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers.beats import PHASES
 from cluster.runtime.randomness import SeededEntropy
-from cluster.standins.backbeat import Score, Span, messages, spans
+from cluster.standins.backbeat import BackbeatSimulationSettings, BeatPhase, generate_phases, schedule_messages
 from swoosh.outcome import Refused
 from swoosh.wal import WalRecord
 from tests.helpers.band import BEATS, REPORTS, Band
 
 BEATS_PLAYED = 500
-BAD_LUCK = Score(jitter=0.6, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8, restart_at=300)
+BAD_LUCK = BackbeatSimulationSettings(jitter=0.6, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8, restart_at=300)
 LEADERS = 4
 TRIES_A_BEAT = 6
 SUBJECTS = {"beat": BEATS, "report": REPORTS}
@@ -36,17 +36,17 @@ class Concert:
     """The beats that were sent, the proposals and refusals, and the records of the replayed log."""
 
     band: Band
-    played: list[Span]
+    played: list[BeatPhase]
     closed: Counter[str]
     records: list[WalRecord]
 
 
-async def play(score: Score, beats: int) -> Concert:
+async def play(score: BackbeatSimulationSettings, beats: int) -> Concert:
     band = Band()
     entropy = SeededEntropy(f"callers/{score.seed}")
-    played = list(islice(spans(score, band.now_ms), beats * len(PHASES)))
+    played = list(islice(generate_phases(score, band.now_ms), beats * len(PHASES)))
     end, closed = played[-1].to_ms, Counter[str]()
-    sent = [(each.at_ms, 0, each) for each in messages(score, played) if each.at_ms < end]
+    sent = [(each.at_ms, 0, each) for each in schedule_messages(score, played) if each.at_ms < end]
     tries = [
         (round(band.now_ms + entropy.random() * (end - band.now_ms)), 1, None) for _ in range(beats * TRIES_A_BEAT)
     ]
@@ -66,10 +66,10 @@ async def play(score: Score, beats: int) -> Concert:
     return Concert(band, played, closed, replayed(band.solo))
 
 
-def propose(solo: Solo, played: list[Span], entropy: SeededEntropy, closed: Counter[str]) -> None:
+def propose(solo: Solo, played: list[BeatPhase], entropy: SeededEntropy, closed: Counter[str]) -> None:
     """The project's next step, now; one in five names some window of the past or the future."""
     move = steer.next_move(solo)
-    row = solo.chart.project.resolve(move.transition)
+    row = solo.chart.project.find_transition(move.transition)
     assert row is not None
     for said in move.facts:
         solo.fact(*said)

@@ -16,7 +16,7 @@ from structlog.testing import capture_logs
 
 from chaos.workload.solo import ELECTORS, TERM
 from cluster.network.license_gate import LicenseGate
-from cluster.network.outbound import Call, Outbound, OutboundRules, Reply
+from cluster.network.outbound import OutboundCall, OutboundClient, OutboundRules, Reply
 from cluster.providers.agent_discovery import REFRESH_SECONDS, TIMEOUT_SECONDS
 from cluster.providers.agents import (
     HEALTH_CHECKS_PER_LIFETIME,
@@ -40,7 +40,7 @@ LOOKS_S = 4 * POLL_SECONDS
 OK = Reply(202, {}, b'{"status":"accepted"}')
 LEAD = RoleProfile("lead", "Tech lead", "Owns the plan", capabilities=("architecture",))
 
-Behaviour = Callable[[Call], Awaitable[Reply]]
+Behaviour = Callable[[OutboundCall], Awaitable[Reply]]
 
 
 class Asked(NamedTuple):
@@ -48,22 +48,22 @@ class Asked(NamedTuple):
 
     at_s: float
     host: str
-    call: Call
+    call: OutboundCall
 
     @property
     def document(self) -> Any:
         return msgspec.json.decode(self.call.body or b"null")
 
 
-async def takes_it(call: Call) -> Reply:
+async def takes_it(call: OutboundCall) -> Reply:
     return OK
 
 
-async def is_broken(call: Call) -> Reply:
+async def is_broken(call: OutboundCall) -> Reply:
     return Reply(500, {}, b"out of tokens")
 
 
-async def is_gone(call: Call) -> Reply:
+async def is_gone(call: OutboundCall) -> Reply:
     raise ConnectionRefusedError("nobody there")
 
 
@@ -77,7 +77,7 @@ class Street(Leading):
         self.drive(lambda regions: regions.boot.licensed, "atlas")
         patterns = ("*.agents.test:9000",)
         rules = OutboundRules(self.clock, ["kaching.test:443"], patterns)
-        rules.closed = LicenseGate(self.solo.machine, self.clock).closed
+        rules.closed = LicenseGate(self.solo.machine, self.clock).get_block_reason
         whoosh = WhooshSettings(
             agents=patterns,
             profiles={"lead": LEAD},
@@ -90,7 +90,7 @@ class Street(Leading):
         self.open_doors = self.most_open = 0
         self.dns: dict[str, list[str] | Exception] = {}
         """The answer for each name. A lookup of any other name hangs."""
-        outbound = Outbound(rules, self._send, self._look_up)
+        outbound = OutboundClient(rules, self._send, self._look_up)
         self.provider = AgentInviter(whoosh, outbound, SeededEntropy(1), Scanner(BUILT_IN).redact)
 
     async def _look_up(self, host: str) -> list[str]:
@@ -100,11 +100,11 @@ class Street(Leading):
             raise answer
         return answer
 
-    async def is_silent(self, call: Call) -> Reply:
+    async def is_silent(self, call: OutboundCall) -> Reply:
         await self.clock.sleep(call.timeout)
         raise TimeoutError
 
-    async def _send(self, call: Call, patience: float) -> Reply:
+    async def _send(self, call: OutboundCall, patience: float) -> Reply:
         host = urlsplit(call.url).hostname or ""
         self.asked.append(Asked(self.clock.monotonic(), host.removesuffix(".agents.test"), call))
         self.open_doors += 1
@@ -183,7 +183,7 @@ async def test_the_opportunity_has_the_format_of_whoosh(street: Street) -> None:
     async with street.running():
         await street.pass_time()
     (asked,) = street.asked
-    assert asked.call._replace(body=None, headers={}) == Call(
+    assert asked.call._replace(body=None, headers={}) == OutboundCall(
         "agents", "POST", "http://ada.agents.test:9000/api/v1/opportunities/council", headers={}, project="b"
     )
     assert asked.call.headers["Content-Type"] == "application/json"
@@ -513,7 +513,7 @@ async def test_a_leader_asks_agents_only_after_it_applied_all_committed_entries(
 async def test_the_end_of_a_term_cancels_open_requests(street: Street) -> None:
     ended: list[str] = []
 
-    async def is_slow(call: Call) -> Reply:
+    async def is_slow(call: OutboundCall) -> Reply:
         try:
             await street.clock.sleep(60)
         finally:
@@ -580,7 +580,7 @@ async def test_one_missing_answer_does_no_harm(street: Street) -> None:
 
 
 async def test_a_check_does_not_overwrite_a_newer_report_of_the_agent(street: Street) -> None:
-    async def speaks_first(call: Call) -> Reply:
+    async def speaks_first(call: OutboundCall) -> Reply:
         street.register("ada", status="busy")
         return OK
 
@@ -660,7 +660,7 @@ async def test_a_failed_lookup_is_reported_once_and_the_others_go_on(dns, messag
 
 
 async def test_nonsense_from_an_agent_is_reported_in_one_line_while_offers_are_sent() -> None:
-    async def babbles(call: Call) -> Reply:
+    async def babbles(call: OutboundCall) -> Reply:
         return Reply(418, {}, b"I am\r\n\x00\x1ba teapot")
 
     street = Street(f"{A}:9000")

@@ -18,9 +18,9 @@ from cluster.providers import backbeat
 from cluster.providers.backbeat import CLOSE_AHEAD_SECONDS, POLL_SECONDS, RECONNECT_SECONDS
 from cluster.providers.beats import PHASES, StatusClaim
 from cluster.standins import backbeat as standin
-from cluster.standins.backbeat import Span
+from cluster.standins.backbeat import BeatPhase
 from swoosh import facts, signing, windows
-from swoosh.facts import Known
+from swoosh.facts import StoredFact
 from tests.helpers.band import CLAIMS, PACE_MS, REPORTS, Band
 
 WINDOW, LATER = "a" * 32, "b" * 32
@@ -39,13 +39,13 @@ async def band() -> AsyncIterator[Band]:
 def frame(band: Band, beat: int, phase: str = "plan", *, left_ms: int = THIRD_MS, **change: Any) -> dict[str, Any]:
     """A correct frame for the current time, at 1 BPM. The phase ends in ``left_ms``."""
     now = band.now_ms
-    span = Span(beat, beat % 4 == 0, phase, WINDOW, 1.0, now + left_ms - THIRD_MS, now + left_ms)
-    return standin.frame_of("lab", span) | change
+    span = BeatPhase(beat, beat % 4 == 0, phase, WINDOW, 1.0, now + left_ms - THIRD_MS, now + left_ms)
+    return standin.build_beat_frame("lab", span) | change
 
 
 def report(first: int, last: int, window: str = WINDOW) -> dict[str, Any]:
-    bar = [Span(beat, False, "plan", window, 1.0, 0, 1) for beat in (first, last)]
-    return standin.report_of(bar[0], bar[1])
+    bar = [BeatPhase(beat, False, "plan", window, 1.0, 0, 1) for beat in (first, last)]
+    return standin.build_bar_report(bar[0], bar[1])
 
 
 # --- what is put on record --------------------------------------------------------------------------------------------
@@ -60,7 +60,7 @@ async def test_a_frame_becomes_a_fact_that_is_valid_while_its_window_is_known(ba
     assert fact.body["tempo_mbpm"] == 1_000 and fact.body["deadline_at"] == fact.observed_at + THIRD_MS
     await band.pass_ms(100)
     assert band.provider.problem is None
-    assert windows.current(band.solo.machine.registry, band.now_ms) is not None
+    assert windows.find_current_window(band.solo.machine.registry, band.now_ms) is not None
 
 
 async def test_the_lifetime_of_a_frame_depends_on_the_tempo(band: Band) -> None:
@@ -123,7 +123,7 @@ async def test_a_flood_of_frames_does_not_fill_the_log(band: Band) -> None:
 
 
 async def test_facts_of_another_provider_are_treated_like_our_own(band: Band) -> None:
-    strange = facts.Beat("lab", 5, False, "coda", band.now_ms + 1, 0, WINDOW)
+    strange = facts.BeatFact("lab", 5, False, "coda", band.now_ms + 1, 0, WINDOW)
     band.solo.fact("beat", "backbeat", msgspec.to_builtins(strange), by="probe")
     await band.hear(frame(band, 4))
     await band.hear(report(0, 3), REPORTS)
@@ -178,20 +178,20 @@ async def test_a_fact_that_is_refused_is_tried_with_the_next_frame(band: Band) -
 
 NOW = 10**12
 BODIES = st.builds(
-    lambda beat, phase, left: facts.Beat("lab", beat, False, phase, NOW + left, 1_000, WINDOW),
+    lambda beat, phase, left: facts.BeatFact("lab", beat, False, phase, NOW + left, 1_000, WINDOW),
     st.integers(0, 6),
     st.sampled_from(PHASES),
     st.integers(-2, 2),
 )
 
 
-def known(body: facts.Beat, left_ms: int) -> Known:
-    return Known("beat", "backbeat", NOW - 5, 0, NOW + left_ms, msgspec.to_builtins(body), "p", "d")
+def known(body: facts.BeatFact, left_ms: int) -> StoredFact:
+    return StoredFact("beat", "backbeat", NOW - 5, 0, NOW + left_ms, msgspec.to_builtins(body), "p", "d")
 
 
 @given(BODIES, BODIES, st.integers(-2, 2))
 def test_an_accepted_frame_is_later_or_follows_an_expired_one(
-    body: facts.Beat, on_record: facts.Beat, left_ms: int
+    body: facts.BeatFact, on_record: facts.BeatFact, left_ms: int
 ) -> None:
     reason = backbeat.find_drop_reason(body, known(on_record, left_ms), NOW)
     later = (body.beat_index, PHASES.index(body.phase)) > (on_record.beat_index, PHASES.index(on_record.phase))
@@ -199,8 +199,8 @@ def test_an_accepted_frame_is_later_or_follows_an_expired_one(
 
 
 @given(st.lists(BODIES, max_size=30))
-def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.Beat]) -> None:
-    held: Known | None = None
+def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.BeatFact]) -> None:
+    held: StoredFact | None = None
     positions = []
     for body in heard:
         if backbeat.find_drop_reason(body, held, NOW) is None:
@@ -231,10 +231,10 @@ def test_a_frame_opens_windows_exactly_as_the_contract_says(
     """Compares the verdict with the rules of the contract, for any frame, report, project and time."""
     solo = Solo(the_chart(), settings={"window_source": "backbeat"})
     deadline = solo.now_ms + left_ms
-    body = facts.Beat("lab", 9, False, phase, deadline, tenths * 100, WINDOW)
+    body = facts.BeatFact("lab", 9, False, phase, deadline, tenths * 100, WINDOW)
     solo.fact("beat", "backbeat", msgspec.to_builtins(body), expires_at=solo.now_ms + 10**9)
     if reported is not None:
-        said = facts.BarReport(reported, 0, 8)
+        said = facts.BarReportFact(reported, 0, 8)
         solo.fact("bar_report", "backbeat", msgspec.to_builtins(said))
     now = solo.now_ms + age_ms
     fresh = age_ms < 2 * 600_000 // tenths
@@ -248,7 +248,7 @@ def test_a_frame_opens_windows_exactly_as_the_contract_says(
     }
     registry = solo.machine.registry
     assert {each: windows.verdict(each, named, active, registry, now).ok for each in CLASSES} == expected
-    assert windows.renewed(named, active, registry, now).ok == (fresh and active != WINDOW)
+    assert windows.check_window_is_new(named, active, registry, now).ok == (fresh and active != WINDOW)
 
 
 # --- what is claimed --------------------------------------------------------------------------------------------------

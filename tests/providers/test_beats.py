@@ -80,7 +80,7 @@ def test_a_valid_frame_becomes_a_fact_of_integers(frame: dict[str, Any]) -> None
     assert not any(isinstance(value, float) for value in body.values())
     assert body["tempo_mbpm"] * 10 == round(frame["tempo_bpm"] * 10) * 1000
     assert body["beat_index"] == frame["beat_index"] and body["window_id"] == frame["window_id"]
-    assert msgspec.convert(body, facts.Beat) == found.to_fact_body()
+    assert msgspec.convert(body, facts.BeatFact) == found.to_fact_body()
 
 
 def test_times_are_milliseconds() -> None:
@@ -138,7 +138,7 @@ def test_a_frame_that_the_schema_refuses_is_refused(name: str, value: Any) -> No
 def test_a_report_becomes_a_fact() -> None:
     found = decode(REPORT)
     assert isinstance(found, BarReport)
-    assert found.to_fact_body() == facts.BarReport(
+    assert found.to_fact_body() == facts.BarReportFact(
         window_id=REPORT["window_id"],
         from_beat=473,
         to_beat=480,

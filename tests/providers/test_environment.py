@@ -10,7 +10,7 @@ import pytest
 
 from chaos.workload.solo import TERM, Solo, the_chart
 from cluster.network.license_gate import LicenseGate
-from cluster.network.outbound import Call, OutboundRules, Reply
+from cluster.network.outbound import OutboundCall, OutboundRules, Reply
 from cluster.providers.environment import (
     FACT_LIFE_MS,
     HEALTH_CHANGE_THRESHOLD,
@@ -18,13 +18,13 @@ from cluster.providers.environment import (
     EnvironmentProvisioner,
 )
 from cluster.runtime.randomness import SeededEntropy
-from swoosh.outcome import Code, not_admitted
+from swoosh.outcome import Code, build_not_admitted
 from swoosh.state import Asset
 from tests.helpers.leading import Leading
 from tests.helpers.receiver import ADDRESS, URL, Site, Way
 
 EVERY = 5.0
-LOST = not_admitted(Code.NO_LEADER, "not now")
+LOST = build_not_admitted(Code.NO_LEADER, "not now")
 
 
 class House(Leading):
@@ -37,7 +37,7 @@ class House(Leading):
         super().__init__()
         self.site = Site()
         rules = OutboundRules(self.clock, (ADDRESS,))
-        rules.closed = LicenseGate(self.solo.machine, self.clock).closed
+        rules.closed = LicenseGate(self.solo.machine, self.clock).get_block_reason
         self.way = Way(self.site, rules, self.clock, self.clock.call_later)
         self.provider = EnvironmentProvisioner(EffectReceiverSettings(URL), self.way, SeededEntropy(1))
 
@@ -62,7 +62,7 @@ class House(Leading):
         """An environment in HEALTHCHECK, by way of the receiver's own answers."""
         self.drive(lambda regions: regions.environment.phase == "HEALTHCHECK", project)
         for name in self.solo.regions().environment.assets:
-            self.site.answer(Call("environment", "POST", f"{URL}/effects", body(project, name)))
+            self.site.answer(OutboundCall("environment", "POST", f"{URL}/effects", body(project, name)))
 
     def asset(self, name: str = "vm-1", project: str = "default") -> Asset:
         return self.solo.regions(project).environment.assets[name]
@@ -178,7 +178,7 @@ async def test_an_unexpected_answer_is_reported_and_changes_nothing(
 ) -> None:
     house.requested()
 
-    async def request(call: Call) -> Reply:
+    async def request(call: OutboundCall) -> Reply:
         return Reply(200, {}, b'{"units_free": 1}') if call.method == "GET" else Reply(status, {}, text.encode())
 
     house.way.request = request  # type: ignore[method-assign]
@@ -207,9 +207,9 @@ async def test_an_asset_reverted_during_provisioning_is_removed(house: House) ->
 
 async def test_a_receiver_that_is_still_working_is_asked_again(house: House) -> None:
     house.requested()
-    asked: list[Call] = []
+    asked: list[OutboundCall] = []
 
-    async def request(call: Call) -> Reply:
+    async def request(call: OutboundCall) -> Reply:
         if call.method == "GET":
             return Reply(200, {}, b'{"units_free": 1}')
         asked.append(call)
@@ -290,14 +290,14 @@ async def test_capacity_is_reported_regularly_and_after_a_change(house: House) -
     assert said[0] == {"units_free": 100} and 3 <= len(said) <= 5
     held = house.solo.machine.registry.fact("capacity", "default")
     assert held is not None and held.expires_at > house.solo.now_ms
-    house.site.answer(Call("environment", "POST", f"{URL}/effects", body("default", "vm-9", units=30)))
+    house.site.answer(OutboundCall("environment", "POST", f"{URL}/effects", body("default", "vm-9", units=30)))
     await house.run(EVERY + 1)
     assert house.said("capacity")[-1] == {"units_free": 70}
 
 
 @pytest.mark.parametrize("text", ["{}", '{"units_free": -1}', '{"units_free": 1.5}', '{"units_free": true}', "[]"])
 async def test_an_invalid_capacity_gives_no_fact(house: House, text: str) -> None:
-    async def request(call: Call) -> Reply:
+    async def request(call: OutboundCall) -> Reply:
         return Reply(200, {}, text.encode())
 
     house.allocated()

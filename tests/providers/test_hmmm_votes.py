@@ -13,14 +13,16 @@ from cluster.providers.hmmm_votes import POLL_SECONDS, PROPOSAL, Tally, VoteColl
 from swoosh import principal, proposal, signing
 from swoosh.entry import ProposalItem
 from swoosh.errors import Malformed
-from swoosh.outcome import Accepted, Code, Refused, Unavailable, not_admitted
-from swoosh.quorum import APPROVE, REELECT, Vote
+from swoosh.outcome import Accepted, Code, Refused, Unavailable, build_not_admitted
+from swoosh.quorum import APPROVE_MOTION, REELECT_MOTION, SubmittedVote
 from tests.helpers.electors import asked, cast, message
 from tests.helpers.leading import Leading
 from tests.providers.elections import elected
 
 
-def ballot(solo: Solo, name: str, motion: str = APPROVE, *, by: str | None = None, **changed: Any) -> Vote:
+def ballot(
+    solo: Solo, name: str, motion: str = APPROVE_MOTION, *, by: str | None = None, **changed: Any
+) -> SubmittedVote:
     """An elector's vote on the current motion. The motion and the signer can be changed."""
     on, key = asked(solo.machine, motion), solo.keys[by or name]
     return cast(on, solo.machine, solo.principals[name], lambda covered: signing.sign(key, covered), **changed)
@@ -36,7 +38,7 @@ class Hall(Leading):
         elected(self.solo)
         self.votes = self.provider = VoteCollector(self.solo.machine)
 
-    def take(self, vote: Vote) -> str:
+    def take(self, vote: SubmittedVote) -> str:
         """The result for a vote: a short text, or the code of its refusal."""
         found = self.votes.tally(vote.project, vote)
         return found.became if isinstance(found, Tally) else found.code
@@ -103,7 +105,7 @@ async def test_a_quorum_seats_exactly_the_members_it_signed(hall: Hall) -> None:
     await hall.run(2 * POLL_SECONDS)
     (item,) = hall.submitted
     assert isinstance(item, ProposalItem)
-    sent = proposal.decode(item.sent)
+    sent = proposal.decode_proposal(item.sent)
     assert (sent.signer, sent.idem_key) == (hall.solo.principals["n1"], f"steward:COUNCIL_QUORUM_CERT:{on.election}")
     council = hall.solo.regions().council
     assert (council.phase, council.members) == ("TOOLING_SYNC", on.members)
@@ -128,7 +130,7 @@ async def test_a_vote_for_a_seated_council_is_settled_and_one_of_an_older_electi
 async def test_two_leaders_apply_a_certificate_once(hall: Hall) -> None:
     """A deposed leader's certificate arrives after its successor's."""
     votes = [ballot(hall.solo, name) for name in ELECTORS]
-    hall.instead = not_admitted(Code.NO_LEADER, "deposed")
+    hall.instead = build_not_admitted(Code.NO_LEADER, "deposed")
     for vote in votes[:2]:
         hall.take(vote)
     await hall.run(POLL_SECONDS)
@@ -145,7 +147,7 @@ async def test_two_leaders_apply_a_certificate_once(hall: Hall) -> None:
 
 
 async def test_a_certificate_that_was_not_admitted_is_proposed_again(hall: Hall) -> None:
-    hall.instead = not_admitted(Code.NO_LEADER, "not now")
+    hall.instead = build_not_admitted(Code.NO_LEADER, "not now")
     for name in ("ed", "eva"):
         hall.take(ballot(hall.solo, name))
     await hall.run(3 * POLL_SECONDS)
@@ -201,7 +203,7 @@ async def test_votes_to_remove_a_member_are_only_collected(hall: Hall) -> None:
         hall.take(ballot(hall.solo, name))
     await hall.run(2 * POLL_SECONDS)
     before = len(hall.submitted)
-    for motion in (REELECT, "eject:lead"):
+    for motion in (REELECT_MOTION, "eject:lead"):
         assert hall.take(ballot(hall.solo, "ed", motion)) == hall.take(ballot(hall.solo, "eva", motion)) == "counted"
     await hall.run(2 * POLL_SECONDS)
     assert len(hall.submitted) == before and len(hall.held()) == 4

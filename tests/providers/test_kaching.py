@@ -12,7 +12,14 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.workload.solo import TERM
-from cluster.network.outbound import Blocked, Busy, Call, Reply, Unreachable, is_busy
+from cluster.network.outbound import (
+    OutboundBlocked,
+    OutboundCall,
+    RemoteSystemBusy,
+    Reply,
+    UnreachableError,
+    is_busy_reply,
+)
 from cluster.node.automatic_proposals import AutomaticProposals
 from cluster.providers import kaching
 from cluster.providers.kaching import (
@@ -28,11 +35,11 @@ from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
-from cluster.standins.kaching import Authority
+from cluster.standins.kaching import SimulatedLicenseAuthority
 from swoosh import canonical, facts, signing
-from swoosh.client.retry import asked_for
-from swoosh.facts import Known
-from swoosh.outcome import Code, not_admitted
+from swoosh.client.retry import parse_retry_after
+from swoosh.facts import StoredFact
+from swoosh.outcome import Code, build_not_admitted
 from tests.helpers.leading import Leading
 from tests.helpers.running import running
 
@@ -44,23 +51,23 @@ SECRET = "s3cret-for-the-authority"
 class Line:
     """The way to an authority in this process, as `cluster.network.outbound` would be."""
 
-    def __init__(self, authority: Authority, clock: ManualClock) -> None:
+    def __init__(self, authority: SimulatedLicenseAuthority, clock: ManualClock) -> None:
         self.authority, self._clock = authority, clock
-        self.calls: list[tuple[float, Call]] = []
+        self.calls: list[tuple[float, OutboundCall]] = []
         self.blocked = False
         self.tampered: dict[str, Any] = {}
         """Members of the answer that are replaced on the way."""
 
-    async def request(self, call: Call) -> Reply:
+    async def request(self, call: OutboundCall) -> Reply:
         if self.blocked:
-            raise Blocked("kaching: it failed 5 times in a row")
+            raise OutboundBlocked("kaching: it failed 5 times in a row")
         self.calls.append((self._clock.monotonic(), call))
         if self.authority.behaviour.outage in ("reset", "silence"):
-            raise Unreachable("kaching at h:80: TimeoutError")
+            raise UnreachableError("kaching at h:80: TimeoutError")
         license_id = call.url.split("/")[-2]
-        reply = self.authority.answer(license_id, call.headers.get("Authorization", ""), call.body or b"")
-        if is_busy(reply):
-            raise Busy("kaching at h:80: it is busy", asked_for(reply))
+        reply = self.authority.handle_token_request(license_id, call.headers.get("Authorization", ""), call.body or b"")
+        if is_busy_reply(reply):
+            raise RemoteSystemBusy("kaching at h:80: it is busy", parse_retry_after(reply))
         return reply._replace(**self.tampered)
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
@@ -74,10 +81,14 @@ class Office(Leading):
 
     def __init__(self) -> None:
         super().__init__(license_grace_ms=GRACE_MS)
-        self.authority = Authority(NodeKey.of(self.solo.keys["root"]), "lic-1", SECRET, self.clock)
-        self.authority.change({"life_ms": LIFE_MS})
+        self.authority = SimulatedLicenseAuthority(
+            NodeKey.from_private_key(self.solo.keys["root"]), "lic-1", SECRET, self.clock
+        )
+        self.authority.update_behaviour({"life_ms": LIFE_MS})
         self.line = Line(self.authority, self.clock)
-        nodes = Leadership(TERM, self.solo.machine, self.clock, NodeKey.of(self.solo.keys["n1"]), self.submit)
+        nodes = Leadership(
+            TERM, self.solo.machine, self.clock, NodeKey.from_private_key(self.solo.keys["n1"]), self.submit
+        )
         self.steward = AutomaticProposals(nodes, boots_default=True)
         self.provider = self.another()
 
@@ -91,7 +102,7 @@ class Office(Leading):
         return running(self.provider.run(self.leadership), self.steward.run())
 
     @property
-    def held(self) -> Known:
+    def held(self) -> StoredFact:
         found = self.solo.machine.registry.fact("license", self.solo.machine.cluster_id)
         assert found is not None
         return found
@@ -136,17 +147,17 @@ async def test_a_license_is_renewed_after_about_two_thirds_of_its_lifetime(offic
 
 
 async def test_a_license_is_renewed_soon_after_the_machine_slept(office: Office) -> None:
-    office.authority.change({"life_ms": 3_600_000})
+    office.authority.update_behaviour({"life_ms": 3_600_000})
     async with office.running():
         await office.pass_time(5)
-        office.clock.set_wall(office.clock.wall_us() + 3_000 * 1_000_000)
+        office.clock.set_wall_time_us(office.clock.wall_us() + 3_000 * 1_000_000)
         await office.pass_time(POLL_SECONDS)
         assert len(office.line.calls) == 2
 
 
 async def test_a_license_is_asked_for_at_once_when_the_key_that_recorded_it_is_revoked(office: Office) -> None:
     """That happens when a node that led gets a new key."""
-    office.authority.change({"life_ms": 3_600_000})
+    office.authority.update_behaviour({"life_ms": 3_600_000})
     await office.run(1)
     office.signer = "n1"
     office.lead()
@@ -167,10 +178,10 @@ async def test_a_new_leader_continues_from_the_stored_fact(office: Office) -> No
 
 
 async def test_a_node_that_leads_again_does_not_repeat_its_old_complaints(office: Office) -> None:
-    office.authority.change({"outage": "silence"})
+    office.authority.update_behaviour({"outage": "silence"})
     await office.run(1)
     assert office.provider.problem is not None
-    office.authority.change({"outage": "none"})
+    office.authority.update_behaviour({"outage": "none"})
     first, office.provider = office.provider, office.another()
     await office.run(5)
     office.provider = first
@@ -186,7 +197,7 @@ async def test_a_license_from_another_source_is_replaced_at_once(office: Office)
 
 
 async def test_grace_features_and_nodes_come_from_the_authority(office: Office) -> None:
-    office.authority.change({"grace_ms": 5_000})
+    office.authority.update_behaviour({"grace_ms": 5_000})
     await office.run(1)
     body = office.held.body
     assert (body["grace_until"], body["features"], body["max_nodes"]) == (body["valid_until"] + 5_000, [], None)
@@ -195,7 +206,7 @@ async def test_grace_features_and_nodes_come_from_the_authority(office: Office) 
 def test_an_invalid_order_does_not_change_the_simulator(office: Office) -> None:
     for order in ({"status": "fine"}, {"mood": "bad"}, {"latency_ms": "long"}):
         with pytest.raises(msgspec.ValidationError):
-            office.authority.change(order)
+            office.authority.update_behaviour(order)
 
 
 # --- missing answers --------------------------------------------------------------------------------------------------
@@ -218,7 +229,7 @@ async def test_a_missing_answer_uses_up_grace_and_then_blocks_outbound_traffic(
     office: Office, outage: dict[str, Any]
 ) -> None:
     await office.run(5)
-    office.authority.change(outage)
+    office.authority.update_behaviour(outage)
     phases = []
     async with office.running():
         for _ in range(round((LIFE_MS + GRACE_MS + 5_000) / 1000 / office.step)):
@@ -228,21 +239,21 @@ async def test_a_missing_answer_uses_up_grace_and_then_blocks_outbound_traffic(
     assert len(office.facts) == 1, "no word is no fact"
     assert office.provider.problem is not None and "no valid answer" in office.provider.problem
     assert "the license held is active until 2026-01-01T00:01:00.000+00:00" in office.provider.problem
-    office.authority.change({"outage": "none", "retry_after_s": 0, "forged": False, "clock_ms": 0})
+    office.authority.update_behaviour({"outage": "none", "retry_after_s": 0, "forged": False, "clock_ms": 0})
     await office.run(RETRY_SECONDS_MAX + 5)
     assert office.license == "ACTIVE" and office.provider.problem is None
 
 
 async def test_an_outage_after_a_refusal_promises_no_grace_period(office: Office) -> None:
-    office.authority.change({"status": "suspended"})
+    office.authority.update_behaviour({"status": "suspended"})
     await office.run(5)
-    office.authority.change({"outage": "error"})
+    office.authority.update_behaviour({"outage": "error"})
     await office.run(10)
     assert office.provider.problem.endswith("the license remains suspended")
 
 
 async def test_the_wait_between_attempts_increases(office: Office) -> None:
-    office.authority.change({"outage": "silence"})
+    office.authority.update_behaviour({"outage": "silence"})
     await office.run(300)
     asked = office.asked_at()
     pauses = [later - earlier for earlier, later in pairwise(asked)]
@@ -252,7 +263,7 @@ async def test_the_wait_between_attempts_increases(office: Office) -> None:
 
 
 async def test_the_provider_waits_as_long_as_the_authority_asks(office: Office) -> None:
-    office.authority.change({"retry_after_s": 40})
+    office.authority.update_behaviour({"retry_after_s": 40})
     await office.run(39)
     assert office.asked_at() == [0.0]
     await office.run(5)
@@ -279,7 +290,7 @@ async def test_an_unsigned_refusal_is_not_a_denial(office: Office) -> None:
 
 
 async def test_an_answer_that_could_not_be_stored_is_requested_again(office: Office) -> None:
-    office.instead = not_admitted(Code.HALTED, "no majority agrees")
+    office.instead = build_not_admitted(Code.HALTED, "no majority agrees")
     await office.run(3)
     assert "could not be recorded" in (office.provider.problem or "")
     assert "no majority agrees" in (office.provider.problem or "")
@@ -295,7 +306,7 @@ async def test_an_answer_that_could_not_be_stored_is_requested_again(office: Off
 @pytest.mark.parametrize("status", ["denied", "suspended"])
 async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office, status: str) -> None:
     await office.run(5)
-    office.authority.change({"status": status})
+    office.authority.update_behaviour({"status": status})
     phases = []
     async with office.running():
         while office.license != "EXPIRED":
@@ -308,17 +319,17 @@ async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office
     await office.run(60)
     assert len(office.facts) == noes, "a no that is repeated is no news"
     assert len(office.line.calls) > 10, "and yet it is asked again"
-    office.authority.change({"outage": "silence"})
+    office.authority.update_behaviour({"outage": "silence"})
     await office.run(600)
     assert (office.license, office.held.body["status"]) == ("EXPIRED", status), "silence does not end it"
-    office.authority.change({"status": "active", "outage": "none"})
+    office.authority.update_behaviour({"status": "active", "outage": "none"})
     await office.run(RETRY_SECONDS_MAX + 5)
     assert office.license == "ACTIVE" and office.provider.problem is None
 
 
 async def test_grace_starts_once_at_the_end_of_a_license(office: Office) -> None:
     await office.run(5)
-    office.authority.change({"status": "expired"})
+    office.authority.update_behaviour({"status": "expired"})
     phases = []
     async with office.running():
         for _ in range(round((LIFE_MS + GRACE_MS) / 1000 / office.step)):
@@ -327,7 +338,7 @@ async def test_grace_starts_once_at_the_end_of_a_license(office: Office) -> None
     assert list(dict.fromkeys(phases)) == ["ACTIVE", "GRACE", "EXPIRED"]
     assert office.held.body["valid_until"] <= LIFE_MS * 2 / 3 + office.solo.genesis.created_ms + 1_000
     ended = office.held.body["valid_until"]
-    office.authority.change({"status": "grace"})
+    office.authority.update_behaviour({"status": "grace"})
     await office.run(30)
     assert (office.held.body["status"], office.held.body["valid_until"]) == ("grace", ended), "another name for it"
 
@@ -346,7 +357,7 @@ def token(office: Office, *, by: str = "root", header: dict[str, Any] | None = N
     return f"{signed}.{signing.sign(office.solo.keys[by], signed.encode())}"
 
 
-def read(office: Office, text: str, **how: Any) -> facts.License:
+def read(office: Office, text: str, **how: Any) -> facts.LicenseFact:
     reply = Reply(200, {}, msgspec.json.encode({"token": text}))
     return kaching.parse_token_response(office.terms(**how), reply, cluster_id="c", nonce="n", now_ms=NOW)
 

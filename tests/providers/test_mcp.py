@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import TERM
-from cluster.network.outbound import Blocked, Unreachable
+from cluster.network.outbound import OutboundBlocked, UnreachableError
 from cluster.providers import mcp
 from cluster.providers.mcp import ToolProbe
 from cluster.providers.mcp_probe import McpProtocolError, ServerInfo, ToolServer
 from swoosh import facts
-from swoosh.facts import Known
-from swoosh.outcome import Code, Refused, not_admitted
+from swoosh.facts import StoredFact
+from swoosh.outcome import Code, Refused, build_not_admitted
 from tests.helpers.leading import Leading
 
 DWELL_S, LIFE_S, LOOK_S, STEP_S = 15, 600, 5, 0.25
@@ -53,7 +53,7 @@ class Bench(Leading):
         return self.answers
 
     @property
-    def board(self) -> Known | None:
+    def board(self) -> StoredFact | None:
         return self.solo.machine.registry.fact("tool", "search")
 
     @property
@@ -80,7 +80,7 @@ async def test_a_tool_is_green_after_the_whole_dwell_time(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize(
-    "trouble", [Unreachable("mcp at tools.example:80: timed out"), McpProtocolError("HTTP 401"), NEW]
+    "trouble", [UnreachableError("mcp at tools.example:80: timed out"), McpProtocolError("HTTP 401"), NEW]
 )
 async def test_a_tool_is_red_after_the_first_probe_that_finds_a_change(bench: Bench, trouble: Answers) -> None:
     await bench.run(DWELL_S + 1)
@@ -99,7 +99,12 @@ async def test_a_tool_is_red_after_the_first_probe_that_finds_a_change(bench: Be
 
 
 async def test_an_unstable_server_stays_red_and_does_not_fill_the_log(bench: Bench) -> None:
-    down: list[Answers] = [Unreachable("refused"), McpProtocolError("HTTP 500"), Unreachable("timed out"), NEW]
+    down: list[Answers] = [
+        UnreachableError("refused"),
+        McpProtocolError("HTTP 500"),
+        UnreachableError("timed out"),
+        NEW,
+    ]
     bench.soon = [answer for fault in down * 15 for answer in (OLD, OLD, fault)]
     await bench.run(LIFE_S // 2)
     assert bench.looks > LIFE_S // 2 // LOOK_S and not bench.green
@@ -109,7 +114,7 @@ async def test_an_unstable_server_stays_red_and_does_not_fill_the_log(bench: Ben
 async def test_slow_changes_cause_at_most_two_facts_per_dwell_time(bench: Bench) -> None:
     """The server is up exactly for the dwell time, and then down for one probe."""
     up: list[Answers] = [OLD] * (DWELL_S // LOOK_S + 1)
-    bench.soon = [*up, Unreachable("refused")] * 30
+    bench.soon = [*up, UnreachableError("refused")] * 30
     await bench.run(LIFE_S // 2)
     assert len(bench.facts) <= 2 * (LIFE_S // 2) // DWELL_S
     assert [fact.body["reachable"] for fact in bench.facts[:4]] == [False, True, False, True]
@@ -132,7 +137,7 @@ async def test_a_fact_is_renewed_at_two_thirds_of_its_life(bench: Bench) -> None
 
 async def test_a_red_fact_is_renewed_with_the_newest_reason(bench: Bench) -> None:
     for reason in ("first", "second", "third"):
-        bench.answers = Unreachable(reason)
+        bench.answers = UnreachableError(reason)
         await bench.run(LIFE_S // 4)
     assert [fact.body["detail"] for fact in bench.facts] == ["first", "third"]
 
@@ -161,7 +166,7 @@ async def test_a_tool_with_an_expired_fact_needs_the_dwell_time_again(bench: Ben
 
 async def test_no_fact_is_reported_while_outbound_traffic_is_blocked(bench: Bench) -> None:
     await bench.run(DWELL_S + 1)
-    bench.answers = Blocked("mcp: the license ran out")
+    bench.answers = OutboundBlocked("mcp: the license ran out")
     await bench.run(60)
     assert bench.green and len(bench.facts) == 2 and bench.provider.problem == "mcp: the license ran out"
     await bench.run(LIFE_S)
@@ -172,7 +177,7 @@ async def test_no_fact_is_reported_while_outbound_traffic_is_blocked(bench: Benc
 
 
 async def test_a_fact_that_was_not_admitted_is_reported_again(bench: Bench) -> None:
-    bench.instead = not_admitted(Code.NO_LEADER, "just lost it")
+    bench.instead = build_not_admitted(Code.NO_LEADER, "just lost it")
     await bench.run(DWELL_S + 1)
     assert bench.board is None
     bench.instead = None

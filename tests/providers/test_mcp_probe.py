@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.network.outbound import Blocked, Call, Reply, Unreachable
+from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply, UnreachableError
 from cluster.providers.mcp_probe import (
     BYTES_MAX,
     LEGACY,
@@ -29,7 +29,7 @@ DISCOVERED = {"supportedVersions": [MODERN], "_meta": {"io.modelcontextprotocol/
 GREETED = {"protocolVersion": LEGACY[0], "serverInfo": INFO}
 KNOWN = ServerInfo("search", "1.4.2", MODERN, tools_hash([TOOL]))
 
-Say = Callable[[Call], Reply]
+Say = Callable[[OutboundCall], Reply]
 
 
 def raw(status: int, body: bytes = b"", kind: str = "application/json", **headers: str) -> Say:
@@ -39,7 +39,7 @@ def raw(status: int, body: bytes = b"", kind: str = "application/json", **header
 def rpc(status: int = 200, **members: Any) -> Say:
     """A JSON-RPC answer to the request."""
 
-    def answer(call: Call) -> Reply:
+    def answer(call: OutboundCall) -> Reply:
         asked = json.loads(call.body or b"{}")
         body = json.dumps({"jsonrpc": "2.0", "id": asked.get("id"), **members}).encode()
         return Reply(status, {"content-type": "application/json; charset=utf-8"}, body)
@@ -64,7 +64,7 @@ def stream(*events: str) -> Say:
     )
 
 
-def greeting(call: Call) -> Reply:
+def greeting(call: OutboundCall) -> Reply:
     """The answer to `initialize`, with a session."""
     reply = result(**GREETED)(call)
     return reply._replace(headers={**reply.headers, "mcp-session-id": "s-1"})
@@ -82,7 +82,7 @@ class Scripted:
             "DELETE": raw(200),
         }
         self.says |= {name.replace("__", "/"): say for name, say in says.items()}
-        self.clock, self.calls = clock, list[Call]()
+        self.clock, self.calls = clock, list[OutboundCall]()
 
     @property
     def asked(self) -> list[str]:
@@ -91,7 +91,7 @@ class Scripted:
     def permit(self, system: str, url: str, project: str | None = None) -> None:
         raise AssertionError("HTTP asks by requesting")
 
-    async def request(self, call: Call) -> Reply:
+    async def request(self, call: OutboundCall) -> Reply:
         assert (call.system, call.url) == ("mcp", SERVER.url)
         self.calls.append(call)
         say = self.says[self._method(call)]
@@ -99,7 +99,7 @@ class Scripted:
             raise say
         return say(call)
 
-    def _method(self, call: Call) -> str:
+    def _method(self, call: OutboundCall) -> str:
         return str(json.loads(call.body)["method"]) if call.body else call.method
 
 
@@ -147,7 +147,7 @@ async def test_an_older_server_gets_a_handshake_and_its_session_is_ended() -> No
 
 @pytest.mark.parametrize("trouble", [{"tools__list": raw(500)}, {"notifications__initialized": raw(400)}])
 async def test_a_session_is_ended_even_if_the_probe_failed(trouble: dict[str, Say]) -> None:
-    for goodbye in (raw(405), Unreachable("gone"), Blocked("no more")):
+    for goodbye in (raw(405), UnreachableError("gone"), OutboundBlocked("no more")):
         _, server = await refused(server__discover=raw(400), initialize=greeting, DELETE=goodbye, **trouble)
         assert server.asked[-1] == "DELETE"
 
@@ -155,11 +155,11 @@ async def test_a_session_is_ended_even_if_the_probe_failed(trouble: dict[str, Sa
 async def test_a_probe_has_one_deadline_for_all_requests() -> None:
     clock = ManualClock()
 
-    def slow(call: Call) -> Reply:
+    def slow(call: OutboundCall) -> Reply:
         clock.advance(2.0)
         return rpc(error={"code": -32601})(call)
 
-    def too_slow(call: Call) -> Reply:
+    def too_slow(call: OutboundCall) -> Reply:
         clock.advance(9.0)
         return result(tools=[], nextCursor="2")(call)
 
@@ -227,7 +227,7 @@ async def test_other_errors_do_not_show_the_age_of_a_server(says: Say) -> None:
     assert server.asked == ["server/discover"]
 
 
-@pytest.mark.parametrize("silence", [Unreachable("no route"), Blocked("no license")])
+@pytest.mark.parametrize("silence", [UnreachableError("no route"), OutboundBlocked("no license")])
 async def test_a_missing_answer_does_not_show_the_age_of_a_server(silence: Exception) -> None:
     server = Scripted(ManualClock(), server__discover=silence)
     with pytest.raises(type(silence)):
@@ -333,7 +333,7 @@ async def test_the_order_of_tools_and_members_does_not_matter() -> None:
 
 async def test_a_cancelled_probe_ends_at_once() -> None:
     class Silent(Scripted):
-        async def request(self, call: Call) -> Reply:
+        async def request(self, call: OutboundCall) -> Reply:
             if self._method(call) == "tools/list":
                 self.calls.append(call)
                 await asyncio.Event().wait()
@@ -350,7 +350,7 @@ async def test_a_cancelled_probe_ends_at_once() -> None:
 
 
 async def test_an_empty_cursor_leads_to_the_next_page() -> None:
-    def pages(call: Call) -> Reply:
+    def pages(call: OutboundCall) -> Reply:
         asked = json.loads(call.body or b"")["params"]
         if "cursor" in asked:
             assert asked["cursor"] == ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
+from cluster.network.outbound import OutboundClient, OutboundHttpTransport, OutboundRules, extract_host_and_port
 from cluster.providers.mcp_probe import LEGACY, MODERN, McpProtocolError, ServerInfo, ToolServer, probe
 from cluster.runtime.clock import SystemClock
 from tests.helpers.toolserver import of_era, search_server, serving
@@ -14,11 +14,11 @@ CLOCK = SystemClock()
 
 async def look(url: str, token: str = "") -> ServerInfo:
     """One look, the way a node takes it."""
-    rules = OutboundRules(CLOCK, [address_of(url)])
+    rules = OutboundRules(CLOCK, [extract_host_and_port(url)])
     rules.closed = lambda project: None
-    sockets = Http()
+    sockets = OutboundHttpTransport()
     try:
-        return await probe(ToolServer("search", url, token, timeout=10.0), Outbound(rules, sockets.send), CLOCK)
+        return await probe(ToolServer("search", url, token, timeout=10.0), OutboundClient(rules, sockets.send), CLOCK)
     finally:
         await sockets.close()
 

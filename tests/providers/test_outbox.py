@@ -16,20 +16,20 @@ import msgspec
 import pytest
 
 from chaos.workload.solo import TERM
-from cluster.network.outbound import Blocked, Call, Reply, Unreachable
+from cluster.network.outbound import OutboundBlocked, OutboundCall, Reply, UnreachableError
 from cluster.node.leader_work import LeaderWork
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.outbox import COMMIT_SECONDS, ROUND_RECORDS, UNCOMMITTED_MAX
 from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import ProviderContext
-from cluster.runtime.exits import Redact
+from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.append_file import MemoryLines
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.store import ORIGIN, Store
 from swoosh import decision, genesis
 from swoosh import entry as log_entry
-from swoosh.entry import DeliveredItem, LogEntry, Note
+from swoosh.entry import LogEntry, Note, OutboxDeliveredItem
 from swoosh.machine import Applied, Position
 from swoosh.proposal import CLUSTER
 from tests.helpers.leading import Leading
@@ -46,13 +46,13 @@ class Outside:
     """
 
     def __init__(self) -> None:
-        self.taken: list[Call] = []
+        self.taken: list[OutboundCall] = []
         self.calls = 0
-        self.answer: Callable[[Call], int] = lambda call: 200
-        self.said: Callable[[Call], bytes] = lambda call: b"said the sink"
-        self.after: Callable[[Call], None] = lambda call: None
+        self.answer: Callable[[OutboundCall], int] = lambda call: 200
+        self.said: Callable[[OutboundCall], bytes] = lambda call: b"said the sink"
+        self.after: Callable[[OutboundCall], None] = lambda call: None
 
-    async def request(self, call: Call) -> Reply:
+    async def request(self, call: OutboundCall) -> Reply:
         self.calls += 1
         status = self.answer(call)
         if 200 <= status < 300:
@@ -77,9 +77,9 @@ class Works(Leading):
 
     settling = 40
 
-    def __init__(self, *, slurp: bool = False, redact: Redact = nothing_redacted, **sink: Any) -> None:
+    def __init__(self, *, slurp: bool = False, redact: Redactor = nothing_redacted, **sink: Any) -> None:
         super().__init__()
-        rows = genesis.initial_rows(self.solo.genesis, self.solo.chart)
+        rows = genesis.build_initial_rows(self.solo.genesis, self.solo.chart)
         self.kv = MemoryKeyValue()
         self.store = Store.create(self.kv, rows, ORIGIN, {})
         self.store.commit(Applied(Position(1, TERM, 0)))
@@ -148,8 +148,11 @@ async def test_a_sink_gets_the_hashed_record_and_its_place_in_the_chain(works: W
         stored = works.store.decision(document["dr_id"])
         assert stored is not None and msgspec.json.decode(stored) == document
         assert delivery["seq"] == seq and delivery["redacted"] == []
-        assert delivery["links"]["self"] == [decision.address(document["dr_id"]), document["ucxl_address"]]
-        before = [decision.address(first["dr_id"]), first["ucxl_address"]]
+        assert delivery["links"]["self"] == [
+            decision.format_bubble_address(document["dr_id"]),
+            document["ucxl_address"],
+        ]
+        before = [decision.format_bubble_address(first["dr_id"]), first["ucxl_address"]]
         assert delivery["links"].get("previous") == (before if seq == 2 else None)
 
 
@@ -173,7 +176,7 @@ async def test_every_submission_arrives_and_links_to_its_decision() -> None:
     for document, call in zip(found, works.outside.taken, strict=True):
         linked = works.store.decision(document["decision"])
         assert linked is not None and msgspec.json.decode(linked)["transition"] == "EXECUTION_SUBMITTED"
-        assert document["delivery"]["links"]["decision"][0] == decision.address(document["decision"])
+        assert document["delivery"]["links"]["decision"][0] == decision.format_bubble_address(document["decision"])
         assert call.url == f"http://slurp.test/teams/apollo/submissions/{document['submission_id']}"
         assert (call.method, call.system, call.headers["Authorization"]) == ("PUT", "slurp", "Bearer secret")
     assert works.store.delivered_seq("slurp", "apollo") == found[-1]["delivery"]["seq"]
@@ -221,8 +224,8 @@ async def test_redacted_text_is_not_sent_and_its_place_is_listed() -> None:
 async def test_delivery_is_retried_until_the_sink_returns(works: Works) -> None:
     works.create("apollo")
 
-    def away(call: Call) -> int:
-        raise Unreachable("nobody there")
+    def away(call: OutboundCall) -> int:
+        raise UnreachableError("nobody there")
 
     works.outside.answer = away
     async with works.running():
@@ -351,9 +354,9 @@ async def test_a_project_without_a_license_does_not_delay_others(works: Works) -
     works.create("apollo", "gemini")
     lapsed = {"apollo"}
 
-    def gate(call: Call) -> int:
+    def gate(call: OutboundCall) -> int:
         if call.project in lapsed:
-            raise Blocked(f"bubble: the license of {call.project} is in phase EXPIRED")
+            raise OutboundBlocked(f"bubble: the license of {call.project} is in phase EXPIRED")
         return 200
 
     works.outside.answer = gate
@@ -371,8 +374,8 @@ async def test_a_project_without_a_license_does_not_delay_others(works: Works) -
 async def test_a_delivery_blocked_by_the_circuit_breaker_is_reported_as_a_problem(works: Works) -> None:
     works.drive(lambda regions: regions.boot.licensed, "apollo")
 
-    def breaker(call: Call) -> int:
-        raise Blocked("bubble: it failed 5 times in a row")
+    def breaker(call: OutboundCall) -> int:
+        raise OutboundBlocked("bubble: it failed 5 times in a row")
 
     works.outside.answer = breaker
     async with works.running():
@@ -384,7 +387,7 @@ async def test_a_delivery_blocked_by_the_circuit_breaker_is_reported_as_a_proble
 async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_record(works: Works) -> None:
     works.create("apollo", "gemini")
 
-    def said(call: Call) -> bytes:
+    def said(call: OutboundCall) -> bytes:
         return b"It exists." if call.project == "gemini" else b"the archive is closed"
 
     works.outside.answer, works.outside.said = lambda call: 409, said
@@ -404,7 +407,7 @@ async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(w
         works.toggle(name, 12)
     async with works.running():
         await works.pass_time(1)
-    marked = [note for note in works.notes if isinstance(note, DeliveredItem)]
+    marked = [note for note in works.notes if isinstance(note, OutboxDeliveredItem)]
     assert len(marked) >= 2, "more than one note, long before the time for one has come"
     assert len(works.outside.taken) == 40 * 13
     done = dict.fromkeys(names, 0)
@@ -451,7 +454,7 @@ async def test_a_leader_delivers_only_after_its_first_entry_is_applied(works: Wo
         await works.pass_time(2)
         assert works.outside.calls == 0
         works.create("gemini")
-        works.take_note(DeliveredItem("bubble", (("gemini", 1),)), lambda _: None)  # by the earlier leader
+        works.take_note(OutboxDeliveredItem("bubble", (("gemini", 1),)), lambda _: None)  # by the earlier leader
         works.solo.machine.position = msgspec.structs.replace(works.solo.machine.position, term=TERM + 1)
         await works.pass_time(1)
         assert (works.outside.of("apollo"), works.outside.of("gemini")) == ([1], [])

@@ -30,7 +30,9 @@ async def test_a_councils_finished_tasks_move_to_the_archive():
         return list(solo.apply(*items).outcomes)
 
     remover = Remover(solo.store, Archiver("/archive", folder, cluster_id), [], list)
-    async with running(remover.run(Leadership(TERM, solo.machine, clock, NodeKey.of(solo.keys["n1"]), submit))):
+    async with running(
+        remover.run(Leadership(TERM, solo.machine, clock, NodeKey.from_private_key(solo.keys["n1"]), submit))
+    ):
         for _ in range(100):
             clock.advance(0.01)
             await turns(10)

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from cluster.network.outbound import Blocked
+from cluster.network.outbound import OutboundBlocked
 from cluster.providers.task_pool import PAUSE_MAX_SECONDS, ProviderTaskError, TaskPool
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
@@ -57,7 +57,7 @@ async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
 async def test_a_blocked_task_is_retried_soon() -> None:
     """Nothing was sent, and the gate may open again at any moment."""
     desk = Desk()
-    desk.error = Blocked("not now")
+    desk.error = OutboundBlocked("not now")
     await desk.go(60.0)
     assert len(desk.tries) >= 20
     assert desk.pool.problem == "it: not now"

@@ -12,19 +12,19 @@ from hypothesis import strategies as st
 from cluster.raft import journal as under_test
 from cluster.raft.journal import SLICE_BYTES, SLICE_ENTRIES, Journal, RaftEntry
 from cluster.runtime import exits
-from cluster.runtime.exits import ExitCode, Stopped
+from cluster.runtime.exits import ExitCode, FatalExit
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.kv import Delete, Family, KeyValueBatch, MemoryKeyValue, Put
 from cluster.storage.sync_marker import MemoryWitness, SyncMark
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from tests.helpers.store_history import overwrite
 
 
 @pytest.fixture(autouse=True)
 def stops_are_raised() -> Iterator[None]:
-    with exits.raised():
+    with exits.raise_instead_of_exiting():
         yield
-    exits.disarm()
+    exits.disarm_failpoints()
 
 
 class Disk:
@@ -117,8 +117,8 @@ def test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch(disk: 
 # --- what is refused --------------------------------------------------------------------------------------------------
 
 
-def stopped(code: ExitCode) -> pytest.RaisesExc[Stopped]:
-    return pytest.RaisesExc(Stopped, check=lambda stop: stop.code is code)
+def stopped(code: ExitCode) -> pytest.RaisesExc[FatalExit]:
+    return pytest.RaisesExc(FatalExit, check=lambda stop: stop.code is code)
 
 
 def older(disk: Disk) -> None:
@@ -289,10 +289,10 @@ def test_a_kill_during_a_barrier_keeps_what_was_or_all_that_is_new(disk: Disk, p
     journal.add(b"\0new", 41, 4)
 
     def die() -> None:
-        raise Stopped(ExitCode.BUG, "kill", {})
+        raise FatalExit(ExitCode.BUG, "kill", {})
 
-    exits.arm(place, 1, die)
-    with pytest.raises(Stopped):
+    exits.arm_failpoint(place, 1, die)
+    with pytest.raises(FatalExit):
         journal.setCurrentTerm(4, "n1")
     disk.crash()
     again = disk.open()
@@ -304,7 +304,7 @@ def test_a_kill_during_a_barrier_keeps_what_was_or_all_that_is_new(disk: Disk, p
 def test_a_cut_at_the_end_of_the_log_stops_the_node() -> None:
     journal = filled(40)
     journal.setRaftCommitIndex(40)
-    with pytest.raises(Stopped) as stopped:
+    with pytest.raises(FatalExit) as stopped:
         journal.cut_before(40)
     assert stopped.value.code is ExitCode.BUG
 
@@ -408,13 +408,13 @@ def test_a_checkpoint_that_contradicts_what_is_committed_stops_the_node() -> Non
     for index in range(1, 51):
         journal.add(b"\0other", index, 2)
     journal.setRaftCommitIndex(45)
-    with pytest.raises(Stopped) as stopped:
+    with pytest.raises(FatalExit) as stopped:
         moved(journal, 40)
     assert stopped.value.code is ExitCode.DIVERGED
 
 
 def test_a_checkpoint_without_its_last_entry_is_refused() -> None:
-    with pytest.raises(Corrupt):
+    with pytest.raises(CorruptDataError):
         moved(filled(10), 40, from_last=39)
 
 

@@ -183,7 +183,7 @@ class Wire(asyncio.Transport):
         return {"subjectAltName": (("DNS", f"{self.node}.{CLUSTER}"),)}
 
     def selected_alpn_protocol(self) -> str:
-        return tls.RAFT_PROTOCOL
+        return tls.RAFT_ALPN_PROTOCOL
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         self.said += bytes(data)
@@ -370,7 +370,7 @@ async def test_a_member_that_sends_no_hello_is_disconnected(arrive: Arrive, pape
     clock = ManualClock()
     n1 = await arrive("n1", clock=clock)
     await n1.transport.start()
-    member = await Impostor.dial(n1.port.port, tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL))
+    member = await Impostor.dial(n1.port.port, tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL))
     await member.reader.readexactly(4)  # n1 greets first, so its link exists
     clock.advance(transport.IDLE_SECONDS / 2)
     member.say(b"\x00")  # a trickle of bytes is not a hello
@@ -409,7 +409,7 @@ async def test_an_exception_in_the_receiver_ends_the_process() -> None:
     notes.on_each = explode
     await owner.start()
     link = connected(owner, "n2")
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
         link.data_received(wire.encode(ri(5)) + wire.encode(ri(6)))
     assert (stop.value.code, stop.value.facts["error"]) == (exits.ExitCode.BUG, "KeyError(5)")
     assert notes.seen == [("connected", "n2")], "the second message must not follow a half-handled first"

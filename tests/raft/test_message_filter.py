@@ -36,7 +36,7 @@ def test_a_pickle_is_never_loaded(tmp_path: Path) -> None:
             follower.raft.on_message(leader.name, message)  # as if the decoder had accepted it
         assert follower.raft.refused["append_entries"] == 2
         assert follower.log() == log
-        with exits.raised(), pytest.raises(exits.Stopped) as stop:
+        with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
             library.pickle.loads(payload)  # type: ignore[attr-defined]  # as if the guard had accepted it
         assert stop.value.code is ExitCode.BUG
     assert not evidence.exists()
@@ -107,10 +107,10 @@ def test_a_vote_counts_once_and_only_in_its_own_term() -> None:
 def test_two_leaders_in_one_term_stop_the_node(group: Cluster, leader: OurHost, follower: OurHost) -> None:
     other = next(host for host in group.others(leader, follower))
     group.run(0.2)
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
         follower.raft.on_message(other.name, append(follower.term()))
     assert stop.value.code is ExitCode.DIVERGED
-    with exits.raised(), pytest.raises(exits.Stopped):
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit):
         leader.raft.on_message(other.name, append(leader.term()))
 
 
@@ -124,7 +124,7 @@ def test_another_entry_in_place_of_a_committed_one_stops_the_node(
     group.run(0.5)
     (_, before, its_term), (_, index, term) = follower.log()[-2:]
     other = (b"\0" + STAMP.pack(0) + b"another", index, term + newer)
-    with exits.raised(), pytest.raises(exits.Stopped) as stop:
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
         follower.raft.on_message(leader.name, append(term + newer, other, after=(before, its_term)))
     assert stop.value.code is ExitCode.DIVERGED
 
@@ -351,7 +351,7 @@ def test_the_library_cannot_forward_a_command(group: Cluster, follower: OurHost)
 
 
 def test_every_send_of_the_core_passes_the_guard(group: Cluster, follower: OurHost) -> None:
-    with exits.raised(), pytest.raises(exits.Stopped):
+    with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit):
         follower.transport.send(
             follower.raft._core.library_node(group.elected().name), {"type": "apply_command_response"}
         )

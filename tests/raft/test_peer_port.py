@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from cluster.network.peer_port import peer_id
+from cluster.network.peer_port import identify_peer
 from cluster.security import tls
 from cluster.security.tls import PeerName
 from tests.helpers.peer_members import CLUSTER, Member, Papers
@@ -18,7 +18,7 @@ from tests.raft.conftest import Arrive
 @pytest.fixture
 async def application() -> AsyncIterator[web.AppRunner]:
     async def who(request: web.Request) -> web.Response:
-        return web.json_response({"peer": peer_id(request), "said": await request.text()})
+        return web.json_response({"peer": identify_peer(request), "said": await request.text()})
 
     app = web.Application()
     app.router.add_post("/who", who)
@@ -31,7 +31,7 @@ async def application() -> AsyncIterator[web.AppRunner]:
 @pytest.fixture
 async def n1(arrive: Arrive, application: web.AppRunner) -> Member:
     assert application.server is not None
-    member = await arrive("n1", protocols={tls.HTTP_PROTOCOL: application.server})
+    member = await arrive("n1", protocols={tls.HTTP_ALPN_PROTOCOL: application.server})
     await member.transport.start()
     return member
 
@@ -51,7 +51,7 @@ async def test_both_protocols_are_served_on_one_port(n1: Member, arrive: Arrive,
     await n2.transport.start()
     await n1.notes.until_seen("connected", "n2")
     for node in ("n2", "n3"):
-        context = tls.client_context(papers.nodes[node], tls.HTTP_PROTOCOL)
+        context = tls.create_client_context(papers.nodes[node], tls.HTTP_ALPN_PROTOCOL)
         assert await ask(f"https://127.0.0.1:{n1.port.port}", context, f"n1.{CLUSTER}") == (node, 300_000)
     assert n1.transport.peers()["n2"].connected
 
@@ -59,7 +59,11 @@ async def test_both_protocols_are_served_on_one_port(n1: Member, arrive: Arrive,
 async def test_http_refuses_certificates_of_other_nodes(n1: Member, papers: Papers, tmp_path: Path) -> None:
     guest = papers.issue(tmp_path / "n9", PeerName("n9", CLUSTER))
     with pytest.raises(aiohttp.ClientError):
-        await ask(f"https://127.0.0.1:{n1.port.port}", tls.client_context(guest, tls.HTTP_PROTOCOL), f"n1.{CLUSTER}")
+        await ask(
+            f"https://127.0.0.1:{n1.port.port}",
+            tls.create_client_context(guest, tls.HTTP_ALPN_PROTOCOL),
+            f"n1.{CLUSTER}",
+        )
 
 
 @pytest.mark.parametrize("secure", [False, True], ids=["plain", "tls with a member's certificate"])
@@ -68,11 +72,11 @@ async def test_a_request_on_the_public_port_has_no_peer(
 ) -> None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cadata=papers.authority.certificate.decode())
     context.verify_mode = ssl.CERT_OPTIONAL
-    tls.load_key(context, papers.nodes["n1"].certificate, papers.nodes["n1"].key)
+    tls.load_certificate_and_key(context, papers.nodes["n1"].certificate, papers.nodes["n1"].key)
     site = web.TCPSite(application, "127.0.0.1", 0, ssl_context=context if secure else None)
     await site.start()
     _, port = application.addresses[0]
-    client = tls.client_context(papers.nodes["n2"], tls.HTTP_PROTOCOL)
+    client = tls.create_client_context(papers.nodes["n2"], tls.HTTP_ALPN_PROTOCOL)
     url = f"{'https' if secure else 'http'}://127.0.0.1:{port}"
     assert await ask(url, client, f"n1.{CLUSTER}") == (None, 300_000)
 

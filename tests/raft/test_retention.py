@@ -21,7 +21,7 @@ LAST, SIZE = 100, 11
 
 @pytest.fixture(autouse=True)
 def stops_are_raised() -> Iterator[None]:
-    with exits.raised():
+    with exits.raise_instead_of_exiting():
         yield
 
 

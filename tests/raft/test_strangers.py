@@ -40,7 +40,7 @@ async def test_plain_tcp_is_refused(n1: Member, noise: bytes) -> None:
 
 
 async def test_a_silent_connection_is_closed(arrive: Arrive, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(peer_port, "HANDSHAKE_SECONDS", 0.1)
+    monkeypatch.setattr(peer_port, "HANDSHAKE_TIMEOUT_SECONDS", 0.1)
     member = await arrive("n1")
     stranger = await Impostor.dial(member.port.port, None)
     await stranger.shown_out()
@@ -48,7 +48,7 @@ async def test_a_silent_connection_is_closed(arrive: Arrive, monkeypatch: pytest
 
 
 async def test_tls_1_2_is_refused(n1: Member, papers: Papers) -> None:
-    context = tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL)
+    context = tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     with pytest.raises((ssl.SSLError, ConnectionError)):
@@ -60,16 +60,18 @@ def trusting(context: ssl.SSLContext) -> ssl.SSLContext:
     """Accepts any server, and has no certificate if it was given none."""
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    context.set_alpn_protocols([tls.RAFT_PROTOCOL])
+    context.set_alpn_protocols([tls.RAFT_ALPN_PROTOCOL])
     return context
 
 
 CONTEXTS: dict[str, Callable[[Papers, Path], ssl.SSLContext]] = {
     "no certificate": lambda papers, home: trusting(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
-    "another authority": lambda papers, home: trusting(tls.client_context(Papers(home).nodes["n2"], tls.RAFT_PROTOCOL)),
-    "another protocol": lambda papers, home: tls.client_context(papers.nodes["n2"], "swoosh-raft/0"),
-    "an unknown node": lambda papers, home: tls.client_context(
-        papers.issue(home / "n9", PeerName("n9", CLUSTER)), tls.RAFT_PROTOCOL
+    "another authority": lambda papers, home: trusting(
+        tls.create_client_context(Papers(home).nodes["n2"], tls.RAFT_ALPN_PROTOCOL)
+    ),
+    "another protocol": lambda papers, home: tls.create_client_context(papers.nodes["n2"], "swoosh-raft/0"),
+    "an unknown node": lambda papers, home: tls.create_client_context(
+        papers.issue(home / "n9", PeerName("n9", CLUSTER)), tls.RAFT_ALPN_PROTOCOL
     ),
 }
 
@@ -85,7 +87,7 @@ async def test_a_stranger_is_refused(n1: Member, papers: Papers, tmp_path: Path,
 async def test_a_member_that_should_wait_for_a_call_may_not_dial(arrive: Arrive, papers: Papers) -> None:
     n2 = await arrive("n2")
     await n2.transport.start()
-    context = tls.client_context(papers.nodes["n1"], tls.RAFT_PROTOCOL)
+    context = tls.create_client_context(papers.nodes["n1"], tls.RAFT_ALPN_PROTOCOL)
     smaller = await Impostor.dial(n2.port.port, context, server=f"n2.{CLUSTER}")
     smaller.say(wire.encode_hello(hello("n1")), wire.encode({"type": "welcome"}))
     await smaller.shown_out()
@@ -133,7 +135,7 @@ FIRST_WORDS = {
 async def test_a_member_must_first_greet_as_itself(
     n1: Member, papers: Papers, words: bytes, refusal: LinkRefusal
 ) -> None:
-    member = await Impostor.dial(n1.port.port, tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL))
+    member = await Impostor.dial(n1.port.port, tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL))
     member.say(words, MESSAGE)
     await member.shown_out()
     assert n1.notes.seen == []

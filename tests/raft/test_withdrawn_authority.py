@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from cluster.network.outbound import PeerHttp, Unreachable
+from cluster.network.outbound import PeerHttpClient, UnreachableError
 from cluster.security import tls
 from tests.helpers.event_loops import on_both_loops
 from tests.helpers.peer_members import CLUSTER, DEADLINE_SECONDS, Member, Papers
@@ -23,9 +23,9 @@ def test_the_consensus_link_is_made_anew(run, node, tmp_path):
         other, notes = "n2" if node == "n1" else "n1", members[node].notes
         await notes.until_seen("connected", other)
         link = members[node].transport._announced[other]
-        tls.renew(papers.nodes[node], papers.nodes[node], withdraws=False)
+        tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=False)
         assert not link.closed
-        tls.renew(papers.nodes[node], papers.nodes[node], withdraws=True)
+        tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
         assert link.closed
         await notes.until_seen("connected", other, times=2)
         for each in members.values():
@@ -46,8 +46,8 @@ def test_a_request_under_way_ends(run, node, tmp_path):
             def data_received(self, data):
                 arrived.set()
 
-        n1 = await Member.listening(papers, "n1", protocols={tls.HTTP_PROTOCOL: Silent})
-        peers = PeerHttp(papers.nodes["n2"], CLUSTER, {"n1": ("127.0.0.1", n1.port.port)})
+        n1 = await Member.listening(papers, "n1", protocols={tls.HTTP_ALPN_PROTOCOL: Silent})
+        peers = PeerHttpClient(papers.nodes["n2"], CLUSTER, {"n1": ("127.0.0.1", n1.port.port)})
 
         async def body():
             yield b"question"
@@ -55,8 +55,8 @@ def test_a_request_under_way_ends(run, node, tmp_path):
         async with asyncio.timeout(DEADLINE_SECONDS):
             request = asyncio.create_task(peers.send("n1", "/", body()))
             await arrived.wait()
-            tls.renew(papers.nodes[node], papers.nodes[node], withdraws=True)
-            with pytest.raises(Unreachable):
+            tls.renew_contexts(papers.nodes[node], papers.nodes[node], withdraws=True)
+            with pytest.raises(UnreachableError):
                 await request
         await peers.close()
         await n1.stop()

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.adapters.registry import NAMES
+from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES
 from tests.helpers.model import serving
 from tests.real_agents.programs import furnish, has_only_loopback
 
 
-@pytest.fixture(params=NAMES)
+@pytest.fixture(params=KNOWN_AGENT_NAMES)
 def name(request):
     if not has_only_loopback():
         pytest.skip("real agents run only in a network without a way out; use `make test-agents`")

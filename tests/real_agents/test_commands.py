@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from chaos.live import free_port
+from chaos.live import find_free_port
 from tests.helpers.model import INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
 from tests.real_agents.programs import ACP, runs, subscribe, writes
 
@@ -72,7 +72,7 @@ class Atlas:
             yield process
 
     def up_words(self):
-        return "up", "--port", str(free_port()), "--tasks", "PLAN.md", "--check", CHECK
+        return "up", "--port", str(find_free_port()), "--tasks", "PLAN.md", "--check", CHECK
 
     async def task(self, holds=lambda _: True):
         """The task, once this holds of it."""

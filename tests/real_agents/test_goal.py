@@ -6,10 +6,10 @@ import os
 
 import pytest
 
-from chaos.live import free_port
+from chaos.live import find_free_port
 from cluster.agents.local import records
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.plans.proposals import FILE
+from cluster.agents.policy.plans.proposals import PROPOSAL_JSON_FILE
 from tests.helpers.model import Script
 from tests.helpers.page import Up
 from tests.real_agents.programs import writes
@@ -25,7 +25,9 @@ FAULTS = ("tasks wait for each other: bye, hello", "task bye has no acceptance c
 def model_for(name):
     """It corrects its plan only if it is told both faults. Every agent resumes its session for that, so the correction
     is the second call of the same conversation."""
-    invalid, valid = (writes(name, FILE, json.dumps({"tasks": tasks})) for tasks in (INVALID, [HELLO, BYE]))
+    invalid, valid = (
+        writes(name, PROPOSAL_JSON_FILE, json.dumps({"tasks": tasks})) for tasks in (INVALID, [HELLO, BYE])
+    )
 
     def decide(request):
         if "Do not carry it out" in request:
@@ -41,12 +43,12 @@ async def test_a_goal_becomes_a_valid_plan_and_then_merged_work(name, root, mode
     up = Up(root / "work")
     (up.bin / "claude").unlink()
     up.variables["HOME"] = os.environ["HOME"]
-    options = ("--agent", name, "--count", "1", "--approvals", "0", "--port", free_port())
+    options = ("--agent", name, "--count", "1", "--approvals", "0", "--port", find_free_port())
     ended = await asyncio.to_thread(up.types, "up", *options, "--goal", GOAL, "--yes", "--until-done")
 
     assert ended.returncode == 0 and "Tasks: 2 merged; 1 goal planned." in ended.stdout, ended.stderr
     assert FAULTS[0] in ended.stderr
-    goal = records.load(up.home).tasks[NewGoal.of(GOAL).id]
+    goal = records.load_run_record(up.home).tasks[NewGoal.from_text(GOAL).id]
     assert (goal.claims, goal.failures, goal.goal.added) == (1, 0, ("hello", "bye"))
     assert goal.used.usage.tokens > 0 and goal.note == "Two steps."
     files = up.repository.git("ls-tree", "--name-only", "swoosh/merged").split()

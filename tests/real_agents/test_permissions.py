@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
 from tests.helpers.launching import job
@@ -30,7 +30,7 @@ async def launch(name, user, commit="main", allows_commands=False, **about):
     """The denied commands, and which files the two commands have made."""
     workspace = await (await user.repository()).open_review(ADA, "note", commit, RULES)
     how = {"checkout": user.top, "allows_commands": allows_commands}
-    launcher = ProcessLauncher(adapter_for(name), user.folder / "logs", SystemClock(), **how)
+    launcher = ProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), **how)
     try:
         run = await launcher.prepare(job(check="true", **about), workspace).run()
         assert run.succeeded, run

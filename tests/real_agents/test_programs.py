@@ -8,10 +8,10 @@ from itertools import count
 
 import pytest
 
-from cluster.agents.adapters.plain import Plain
-from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.adapters.plain import PlainCommandAdapter
+from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.mcp.install import changes
+from cluster.agents.mcp.install import plan_file_changes
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
@@ -70,7 +70,7 @@ async def test_the_events_say_what_happened(name, case, model, workspace, root, 
         subscribe(name, monkeypatch)
     if case == "plain-bad-key":
         monkeypatch.setenv("CLAUDE_CODE_MAX_RETRIES", "1")  # nobody stops a plain command early
-    adapter = Plain(PLAIN[name]) if case.startswith("plain") else adapter_for(name)
+    adapter = PlainCommandAdapter(PLAIN[name]) if case.startswith("plain") else create_adapter(name)
     role, began = AttemptRole.REVIEW if case == "review" else AttemptRole.WORK, time.time_ns() // 1_000_000
     run, execution = await launch(adapter, workspace, role=role, check="sh check.sh")
     ended, output = time.time_ns() // 1_000_000, execution.transcript.read_text()
@@ -98,7 +98,7 @@ async def test_it_can_run_the_check_and_no_more_than_its_prompt_promises(
         (workspace.folder / "opencode.json").write_text('{"permission": {"bash": "ask"}}')
     command = check if is_simple or name == "codex" else f"sh {workspace.scratch}/check.sh"
     model.decide = lambda _: Script([runs(name, "python3 -c \"open('other', 'w')\""), runs(name, command)], "Over.")
-    run, _ = await launch(adapter_for(name), workspace, role=role, check=check)
+    run, _ = await launch(create_adapter(name), workspace, role=role, check=check)
     assert command in json.dumps(model.requests[0]) or command == check, "the prompt names the script"
     assert run.reply == "Over.", "a refusal neither waits nor ends the run"
     assert (workspace.folder / "checked").read_text() == "one\ntwo\n", model.answers
@@ -113,23 +113,23 @@ async def test_flags_of_the_user_choose_the_model_and_allow_more(name, model, wo
         "opencode": ("--model", "anthropic/claude-haiku-4-5"),
     }[name]
     model.decide = lambda _: Script([runs(name, "python3 -c \"open('other', 'w')\"")])
-    adapter = adapter_for(f"{name} {flags} {wanted}")
+    adapter = create_adapter(f"{name} {flags} {wanted}")
     run, execution = await launch(adapter, workspace, check="sh check.sh")
-    assert run.exit.succeeded and adapter.shell(ShellAccess.CHECK) is ShellAccess.ANY
+    assert run.exit.succeeded and adapter.resolve_shell_access(ShellAccess.CHECK) is ShellAccess.ANY
     assert (workspace.folder / "other").exists(), model.answers
     assert wanted.rpartition("/")[2] in json.loads(model.requests[-1]).get("model", execution.transcript.read_text())
 
 
 async def test_it_leaves_no_files_of_its_own(name, model, workspace):
     """Also in a project that has settings for it."""
-    for change in changes(workspace.folder, name, "true"):
+    for change in plan_file_changes(workspace.folder, name, "true"):
         change.path.parent.mkdir(exist_ok=True)
         change.path.write_text(change.text)
     (workspace.folder / f".{name}").mkdir(exist_ok=True)
     (workspace.folder / f".{name}" / "notes.txt").write_text("ours\n")
     subprocess.run("git add . && git commit -qm Begin", shell=True, cwd=workspace.folder, check=True)
     model.decide = lambda _: Script([writes(name, "note.txt", "hello"), runs(name, "sh check.sh")])
-    await launch(adapter_for(name), workspace, check="sh check.sh")
+    await launch(create_adapter(name), workspace, check="sh check.sh")
     status = subprocess.check_output(["git", "status", "--short", "-uall"], cwd=workspace.folder, text=True)
     assert status.splitlines() == ["?? checked", "?? note.txt"]
 
@@ -138,11 +138,11 @@ async def test_a_missing_login_is_told_with_the_next_step(name, model, workspace
     monkeypatch.delenv("ANTHROPIC_API_KEY")
     monkeypatch.delenv("GEMINI_API_KEY")
     model.decide = lambda _: Failure(401)
-    run, execution = await launch(adapter_for(name), workspace)
+    run, execution = await launch(create_adapter(name), workspace)
     assert run.unavailable and run.unavailable.cause is AttemptCause.LOGIN, execution.transcript.read_text()
     assert f"Run `{name}" in run.unavailable.message
 
 
 async def test_a_flag_that_it_does_not_know_is_a_clear_error(name, model, workspace):
-    run, _ = await launch(adapter_for(f"{name} --no-such-flag"), workspace)
+    run, _ = await launch(create_adapter(f"{name} --no-such-flag"), workspace)
     assert "Check the flags of --agent" in run.error and run.unavailable is None

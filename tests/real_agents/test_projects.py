@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from chaos.live import free_port
+from chaos.live import find_free_port
 from tests.helpers.model import Script
 from tests.helpers.web import served
 from tests.real_agents.package_source import package_source
@@ -105,7 +105,7 @@ async def test_it_runs_the_projects_tools_and_adds_a_dependency(name, project, o
         for file, text in (project.files | common).items():
             (top / file).write_text(text.replace("SOURCE", source))
         await sh(top, f"{project.install} && git init -q -b main && git add . && git commit -qm Begin")
-        options = f"--port {free_port()} --count 1 --approvals 0 --tries 1 --until-done {option}"
+        options = f"--port {find_free_port()} --count 1 --approvals 0 --tries 1 --until-done {option}"
         print(said := await sh(top, f"exec swoosh up --tasks PLAN.md --agent {name} {options}"))
         await sh(top, f"git merge swoosh/merged && {project.lock_fits} && test -f new.txt")
     for command, answer in zip(commands, model.answers, strict=False):

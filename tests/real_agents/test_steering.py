@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
@@ -30,7 +30,7 @@ def workspace(root, model):
 
 
 def launcher(spec, workspace):
-    return ProcessLauncher(adapter_for(spec), workspace.scratch / "logs", SystemClock())
+    return ProcessLauncher(create_adapter(spec), workspace.scratch / "logs", SystemClock())
 
 
 def start(spec, workspace, **about):
@@ -123,7 +123,7 @@ async def test_acp_denies_a_reviewer_what_would_need_a_person(name, model, works
 
 @speaks_acp
 async def test_acp_delivers_a_message_and_the_task_is_not_forgotten(name, model, workspace, monkeypatch):
-    monkeypatch.setattr("cluster.agents.adapters.acp.conversation.TOOL_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.adapters.acp.conversation.TOOL_CALL_WAIT_SECONDS", 0)
     model.decide = lambda request: Script(reply="Klear.") if "In Frisian" in request else Script([runs(name, CHECK)])
     execution, running = start(ACP[name], workspace)
     await until((workspace.folder / "checking").exists, running)

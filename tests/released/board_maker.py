@@ -17,7 +17,7 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from chaos.live import LiveCluster, free_base_port
+from chaos.live import LiveCluster, find_free_base_port
 from cluster.agents.receipts.registry import register_identity
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE
@@ -240,10 +240,10 @@ async def invite(admin: Client, endpoints: list[str]) -> None:
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
-        create(home, Plan(1, base_port=free_base_port(1), people=PEOPLE), SystemClock(), SystemEntropy())
+        create(home, Plan(1, base_port=find_free_base_port(1), people=PEOPLE), SystemClock(), SystemEntropy())
         cluster = LiveCluster(home)
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         async with Client(cluster.endpoints, key=Key.load(home / "keys" / "person.pem")) as client:
             await fill(client)
             await fill_attempts(Board(client, "atlas"))

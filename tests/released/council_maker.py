@@ -28,7 +28,7 @@ ON_BOARD = "borealis"
 
 
 async def step(cluster, key, transition, inputs=None, *, window="first", project=PROJECT):
-    async with cluster.client(key) as client:
+    async with cluster.open_client(key) as client:
         outcome = await client.propose(
             transition, inputs=inputs, project=project, window_id=window, on_stale="resubmit"
         )
@@ -36,21 +36,24 @@ async def step(cluster, key, transition, inputs=None, *, window="first", project
 
 
 async def regions(cluster):
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         return (await client.state(PROJECT)).projection
 
 
 async def seat_council(cluster, project):
     """agent-1 is the lead, and agent-2 the developer."""
-    electors = [cluster.key(f"elector-{number}").principal for number in (1, 2, 3)]
+    electors = [cluster.load_key(f"elector-{number}").principal for number in (1, 2, 3)]
     election = {"roles": ["lead", "dev"], "electorate": electors, "threshold": 2, "formation": {"until_ms": 0}}
     await step(cluster, "proposer", "COUNCIL_PROFILES_LOADED", election, project=project)
     for agent, role in ("agent-1", "lead"), ("agent-2", "dev"):
         await step(cluster, agent, "COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, project=project)
     votes = cluster.directory / "votes.jsonl"
-    ballots = (cluster.order("council", "vote", "--project", project, "--yes", key=f"elector-{n}") for n in (1, 2))
+    ballots = (
+        cluster.run_cluster_command("council", "vote", "--project", project, "--yes", key=f"elector-{n}")
+        for n in (1, 2)
+    )
     votes.write_text("".join(ballot.stdout for ballot in ballots))
-    certified = cluster.order("council", "certify", votes, "--project", project, key="proposer")
+    certified = cluster.run_cluster_command("council", "certify", votes, "--project", project, key="proposer")
     assert certified.returncode == 0, certified.stderr
     votes.unlink()
 
@@ -58,7 +61,7 @@ async def seat_council(cluster, project):
 async def prepare(cluster, project):
     """Create a project, and make its council, content and environment ready."""
     await create(cluster, project)
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         await client.ready(project)
     await seat_council(cluster, project)
     propose, content = partial(step, cluster, "proposer", project=project), {"content_hash": CONTENT}
@@ -74,7 +77,7 @@ async def fill_board(cluster):
     sign = partial(step, cluster, project=ON_BOARD)
 
     async def take_due_steps():
-        async with cluster.client() as client:
+        async with cluster.open_client() as client:
             board = Board(client, ON_BOARD)
             while isinstance(due := decide_cycle_step(await board.snapshot(), is_content_current=True), Propose):
                 await sign("proposer", due.transition, due.inputs, window=due.window_id)
@@ -139,11 +142,15 @@ async def main(target, stored_format):
         try:
             century = ("--days", 36_500, "--cluster-id", cluster.cluster_id)  # tests start this node for years to come
             made = swoosh(
-                "license", "new", cluster.directory / "license.json", *century, *cluster.addressed("provider")
+                "license",
+                "new",
+                cluster.directory / "license.json",
+                *century,
+                *cluster.build_client_options("provider"),
             )
             assert made.returncode == 0, made.stderr
             cluster.start()
-            await cluster.ready()
+            await cluster.wait_until_ready()
             await fill(cluster, stored_format)
             assert cluster.stop("node-1") == 0
         finally:

@@ -28,10 +28,15 @@ async def main(target: Path) -> None:
         (cluster.directory / "archive").mkdir()
         await started(cluster, "../archive")
         await create(cluster, PROJECT, "erased")
-        assert cluster.order("close-project", "erased", "--reason", "over", "--yes", key="operator").returncode == 0
-        assert cluster.order("erase", "erased", "--yes").returncode == 0
+        assert (
+            cluster.run_cluster_command(
+                "close-project", "erased", "--reason", "over", "--yes", key="operator"
+            ).returncode
+            == 0
+        )
+        assert cluster.run_cluster_command("erase", "erased", "--yes").returncode == 0
         seq = await add_finished_tasks(cluster, "parser", "lexer")
-        async with cluster.client("admin") as admin:
+        async with cluster.open_client("admin") as admin:
             steps = [
                 await admin.propose("CLUSTER_RETENTION_SET", inputs={"period_ms": 86_400_000}, project=CLUSTER),
                 await admin.propose(

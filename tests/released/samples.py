@@ -19,7 +19,7 @@ SAMPLES = sorted(Path(__file__).parent.glob("sample-*.json"))
 @contextmanager
 def opened(home: Path) -> Iterator[RocksKeyValue]:
     """The store of a node; what would end a node fails the test."""
-    with exits.raised(), closing(RocksKeyValue.open(home / "store")) as kv:
+    with exits.raise_instead_of_exiting(), closing(RocksKeyValue.open(home / "store")) as kv:
         yield kv
 
 

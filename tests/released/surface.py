@@ -258,7 +258,7 @@ members.n1 = "127.0.0.1:8201"
 
 def configuration() -> Part:
     """The tables of swoosh.toml, the variables, and the settings that a cluster replicates."""
-    tables = dict(_tables(config.file.File))
+    tables = dict(_tables(config.file.ConfigFile))
     keys = [
         f"{table[1:-1]}.{line.partition(':')[0]}" for table, lines in tables.items() for line in lines if ": " in line
     ]
@@ -301,7 +301,7 @@ def _variables(keys: list[str]) -> Iterator[str]:
 
 def _is_setting(file: Path, variable: str) -> bool:
     try:
-        return not any(variable in notice for notice in config.load(file, {variable: "1"}).notices)
+        return not any(variable in notice for notice in config.load_config(file, {variable: "1"}).notices)
     except config.Misconfigured:  # it was read, and 1 is no value for it
         return True
 
@@ -317,11 +317,11 @@ def metrics() -> Part:
     values |= {"role": "leader", "peers_reachable": {"peer": True}, "outboxes": {"bubble": defaultdict(int)}}
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
     gauges = Gauges(**values)
-    exposed.observe(lambda: gauges)
-    for plugin in plugins.modules():
-        exposed.add(plugin.example_metrics)
+    exposed.set_gauge_source(lambda: gauges)
+    for plugin in plugins.import_plugin_modules():
+        exposed.register_collector(plugin.example_metrics)
     found: Part = defaultdict(list)
-    for family in text_string_to_metric_families(exposed.exposition(EXAMPLE_BOARDS).decode()):
+    for family in text_string_to_metric_families(exposed.render_prometheus_text(EXAMPLE_BOARDS).decode()):
         for sample in family.samples:
             labels = ", ".join(sorted(sample.labels))
             found[sample.name] += [f"{family.type}({labels})", *("=".join(label) for label in sample.labels.items())]

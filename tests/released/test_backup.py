@@ -35,9 +35,9 @@ def test_a_backup_is_restored(tmp_path: Path, name: str) -> None:
     contents = backup.verify_backup(HERE / name)
     done = CliRunner().invoke(main, ["init", str(tmp_path / "c"), "--from-snapshot", str(HERE / name), "--nodes", "1"])
     assert done.exit_code == 0, done.output
-    settings = config.load(tmp_path / "c" / "node-1" / "swoosh.toml", {})
+    settings = config.load_config(tmp_path / "c" / "node-1" / "swoosh.toml", {})
     with closing(RocksKeyValue.open(settings.store_path)) as kv:
-        records = [wal.decode(data) for data in Store(kv).wal("atlas", 1, 100)]
+        records = [wal.decode_wal_record(data) for data in Store(kv).wal("atlas", 1, 100)]
     assert ANSWERED[name].items() <= {record.index: record.state_post_hash for record in records}.items()
     kept = [(part.begin, part.end.index) for part in History(settings.history_path).parts()[:-1]]
     assert kept == (

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from chaos.live import LiveCluster, free_base_port
+from chaos.live import LiveCluster, find_free_base_port
 from cluster.cli import main
 from cluster.config import packaged_chart
 from cluster.integrity import stored
@@ -81,11 +81,11 @@ def test_the_newest_sample_has_a_value_for_every_member_of_the_board():
 @pytest.mark.system
 async def test_a_board_of_format_2_is_upgraded_and_goes_on(tmp_path):
     home, _ = unpacked("board-2", tmp_path)
-    move(home, free_base_port(1))
+    move(home, find_free_base_port(1))
     cluster, key = LiveCluster(home), home / "keys" / "person.pem"
     try:
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         async with Client(cluster.endpoints, key=Key.load(key)) as client:
             board = Board(client, "atlas")
             assert isinstance(await board.claim("open", agent="ada", seconds=600), Accepted)

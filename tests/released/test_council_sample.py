@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from chaos.live import LiveCluster, free_base_port
+from chaos.live import LiveCluster, find_free_base_port
 from cluster.cli import main
 from tests.helpers.archives import unpack
 from tests.helpers.terminal import typed
@@ -35,12 +35,12 @@ def test_a_stored_council_replays_to_its_state(sample, tmp_path):
 @pytest.mark.system
 async def test_a_plan_that_was_locked_before_the_upgrade_is_finished_after_it(tmp_path):
     home = unpacked(HERE / "council-4.tar.xz", tmp_path)
-    move(home, free_base_port(1))
+    move(home, find_free_base_port(1))
     cluster = LiveCluster(home)
     try:
         cluster.start()
-        await cluster.ready()
-        activated = await typed("upgrade", "activate", "--wait", *cluster.addressed("admin"))
+        await cluster.wait_until_ready()
+        activated = await typed("upgrade", "activate", "--wait", *cluster.build_client_options("admin"))
         assert activated.exit_code == 0, activated.output
         result = {"task": "lexer", "evidence": "ucxl://lexer", "result": "A lexer."}
         await step(cluster, "agent-2", "EXECUTION_TASK_COMPLETED", result, window="second")
@@ -50,7 +50,7 @@ async def test_a_plan_that_was_locked_before_the_upgrade_is_finished_after_it(tm
             await step(cluster, reviewer, "EXECUTION_APPROVAL_RECORDED", verdict, window="second")
         await step(cluster, "proposer", "EXECUTION_APPROVED", window="second")
         await step(cluster, "proposer", "EXECUTION_NEXT_WINDOW", window="third")
-        async with cluster.client() as client:
+        async with cluster.open_client() as client:
             tasks = (await client.get("/council/tasks", project=PROJECT))["tasks"]
         assert cluster.stop("node-1") == 0
     finally:

@@ -32,4 +32,4 @@ def test_a_kept_history_leads_to_the_same_states(tmp_path: Path, entry: int) -> 
     nothing = msgspec.msgpack.encode([])
     found = earlier_state.answer_query(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
     assert isinstance(found, ReconstructedState), found
-    assert state.stored_head(found.rows[0][1] or b"").state_hash == HASHES[entry]
+    assert state.decode_head_row(found.rows[0][1] or b"").state_hash == HASHES[entry]

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 import pytest
 from click.testing import CliRunner
 
-from chaos.live import LiveCluster, Trouble, free_base_port
+from chaos.live import ExpectationFailed, LiveCluster, find_free_base_port
 from cluster.cli import main
 from cluster.config import packaged_chart
 from cluster.integrity import stored, verify
@@ -55,7 +55,7 @@ def test_something_is_stored() -> None:
 
 @pytest.mark.parametrize("node", NODES)
 def test_a_store_verifies_whole(sample: Sample, node: str) -> None:
-    with exits.raised():
+    with exits.raise_instead_of_exiting():
         done = CliRunner().invoke(main, ["verify", str(sample.home / node), "--replay", "-o", "json"])
     assert done.exit_code == 0, f"{done.output}{done.exception!r}"
     assert json.loads(done.stdout)[0]["index"] == sample.answered["verified"][node]
@@ -111,13 +111,13 @@ def test_a_chart_with_other_words_replays_the_log(sample: Sample) -> None:
 async def started(home: Path) -> LiveCluster:
     """The cluster at addresses that are free. One that is taken after all is no reason to fail: others are tried."""
     while True:
-        move(home, free_base_port(len(NODES)))
+        move(home, find_free_base_port(len(NODES)))
         cluster = LiveCluster(home)
         try:
             cluster.start()
-            await cluster.ready()
+            await cluster.wait_until_ready()
             return cluster
-        except Trouble as trouble:
+        except ExpectationFailed as trouble:
             cluster.close()
             if os.strerror(errno.EADDRINUSE) not in str(trouble):
                 raise
@@ -128,19 +128,19 @@ async def started(home: Path) -> LiveCluster:
 
 async def answers_as_then(cluster: LiveCluster, answered: dict[str, Any]) -> None:
     """Reads give what they gave, and a key that was used gives its outcome."""
-    async with cluster.client(via=["node-1"]) as client:
+    async with cluster.open_client(via=["node-1"]) as client:
         for path, then in answered["reads"].items():
             now = await client.get(path)
             assert {name: now.get(name) for name in then} == then, path
     for repeat in answered["repeats"]:
-        async with cluster.client(repeat["signer"]) as client:
+        async with cluster.open_client(repeat["signer"]) as client:
             outcome = await client.propose(repeat["transition"], **repeat["sent"])
         assert isinstance(outcome, Accepted) and outcome.duplicate, outcome
         assert {name: getattr(outcome, name) for name in repeat["answer"]} == repeat["answer"], repeat["sent"]
 
 
 async def do(cluster: LiveCluster, signer: str, project: str, transition: str, **inputs: Any) -> None:
-    async with cluster.client(signer) as client:
+    async with cluster.open_client(signer) as client:
         outcome = await client.propose(
             transition, inputs=inputs, project=project, window_id="bar-2", on_stale="resubmit"
         )
@@ -149,8 +149,8 @@ async def do(cluster: LiveCluster, signer: str, project: str, transition: str, *
 
 async def goes_on(cluster: LiveCluster) -> None:
     """A task that an agent had claimed is done, an effect that was asked for is confirmed, a new project begins."""
-    async with cluster.client("provider") as client:
-        await client.fact("agent", cluster.key("agent-1").principal, {"name": "ada"})
+    async with cluster.open_client("provider") as client:
+        await client.fact("agent", cluster.load_key("agent-1").principal, {"name": "ada"})
 
         async def steady() -> bool | None:
             state = await client.state("atlas", projection=["Recovery"])
@@ -177,7 +177,7 @@ async def test_three_nodes_take_over_a_stored_cluster(sample: Sample) -> None:
     try:
         await answers_as_then(cluster, sample.answered)
         await goes_on(cluster)
-        await cluster.agreed()
+        await cluster.wait_for_agreement()
 
         async def handed_out() -> bool | None:
             return delivered(sample.home, "later") > 0 or None
@@ -188,7 +188,7 @@ async def test_three_nodes_take_over_a_stored_cluster(sample: Sample) -> None:
         done = cluster.swoosh("snapshot", "save", str(saved), "--key", admin, "--endpoint", cluster.endpoints[1])
         assert done.returncode == 0, done.stderr
         assert [cluster.stop(node) for node in NODES] == [0, 0, 0]
-        done = cluster.swoosh("verify", str(cluster.home("node-3")), "--replay")
+        done = cluster.swoosh("verify", str(cluster.get_node_directory("node-3")), "--replay")
         assert done.returncode == 0, done.stdout + done.stderr
         done = cluster.swoosh("verify", str(saved), "--replay")
         assert done.returncode == 0 and "replay" in done.stdout, done.stdout + done.stderr

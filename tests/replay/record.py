@@ -53,7 +53,7 @@ def story() -> Solo:
     solo.propose("TASK_MERGED", {"task": "parser", "commit": "1" * 40, "merged": "2" * 40})
     solo.propose("CLUSTER_RETENTION_SET", {"period_ms": DAY_MS})
     solo.tick(DAY_MS)
-    head, last = solo.machine.project("vega"), wal.decode(solo.source.records["vega"][-1])
+    head, last = solo.machine.project("vega"), wal.decode_wal_record(solo.source.records["vega"][-1])
     assert head is not None
     hashes = (head.wal_head, head.dr_head, head.state_hash, head.ledger_digest)
     solo.propose(

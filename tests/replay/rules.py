@@ -18,7 +18,7 @@ from typing import Any
 
 import swoosh
 from swoosh.chart import load_chart
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 
 RECORDED = Path(__file__).with_name("rules.json")
 CORE = Path(swoosh.__file__).parent
@@ -66,7 +66,7 @@ class Rules:
                     shape = self._shape(node.value, module, set())
                 case _:
                     shape = [part for part in self._shape(node, module, set()) if part != ["name", name]]
-            self._digests[path] = digest_hex("rule", json.dumps(shape).encode())[:16]
+            self._digests[path] = compute_hex_digest("rule", json.dumps(shape).encode())[:16]
         return self._digests[path]
 
     def _shape(self, node: Any, module: str, local_names: set[str]) -> Any:
@@ -131,7 +131,9 @@ def present_digests() -> dict[str, str]:
 def released_rules() -> list[str]:
     """Return the key of each rule that a released statechart names."""
     charts = [load_chart(path.read_text(encoding="utf-8")) for path in CORE.glob("charts/*.yaml")]
-    return sorted({f"{kind} {name}" for chart in charts for kind, names in chart.names().items() for name in names})
+    return sorted(
+        {f"{kind} {name}" for chart in charts for kind, names in chart.collect_rule_names().items() for name in names}
+    )
 
 
 def main() -> None:

@@ -22,7 +22,7 @@ RECORDED = sorted(path for path in Path(__file__).parent.iterdir() if (path / "e
 
 def replayed(version: Path) -> Solo:
     expected = json.loads((version / "expected.json").read_text(encoding="utf-8"))
-    chart = packaged_chart().find(expected["chart_hash"])
+    chart = packaged_chart().find_by_hash(expected["chart_hash"])
     assert chart is not None, "a released chart is gone or changed; swoosh/charts keeps them all as they were"
     solo = Solo(chart)
     for line in (version / "entries.jsonl").read_text(encoding="utf-8").splitlines():
@@ -57,7 +57,7 @@ def test_a_recorded_cluster_goes_on_under_the_present_chart(version: Path) -> No
 def test_the_recorded_records_are_chains(version: Path) -> None:
     chains: dict[str, list[bytes]] = {}
     for line in (version / "wal.jsonl").read_bytes().splitlines():
-        chains.setdefault(wal.decode(line).project, []).append(line)
+        chains.setdefault(wal.decode_wal_record(line).project, []).append(line)
     assert {"@cluster", "atlas", "lyra"} <= set(chains)
     for chain in chains.values():
         wal.check_chain(chain)

@@ -29,7 +29,7 @@ def test_no_released_rule_is_changed_in_place() -> None:
 @pytest.mark.parametrize("kind", TABLES)
 def test_a_rule_is_retired_exactly_if_the_current_chart_does_not_name_it(kind: str) -> None:
     current = {name for name, rule in TABLES[kind].items() if ".retired." not in rule.__module__}
-    assert current == the_chart().names()[kind], 'follow "Change a released rule" in CONTRIBUTING.md'
+    assert current == the_chart().collect_rule_names()[kind], 'follow "Change a released rule" in CONTRIBUTING.md'
 
 
 def test_no_rule_uses_a_private_name_of_another_file() -> None:

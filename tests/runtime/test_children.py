@@ -7,9 +7,16 @@ import subprocess
 
 import pytest
 
-from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod, Stream, python_command, swoosh_command
+from cluster.runtime.children import (
+    ChildProcess,
+    ProcessGroup,
+    StdioTarget,
+    StopMethod,
+    build_python_command,
+    build_swoosh_command,
+)
 
-PIPES = {"stdin": Stream.PIPE, "stdout": Stream.PIPE, "stderr": Stream.PIPE}
+PIPES = {"stdin": StdioTarget.PIPE, "stdout": StdioTarget.PIPE, "stderr": StdioTarget.PIPE}
 
 
 @pytest.mark.parametrize("blocks", [False, True])
@@ -30,7 +37,7 @@ async def test_a_child_gets_its_input_folder_and_variables(tmp_path, monkeypatch
     ],
 )
 async def test_a_child_runs_in_the_group_that_is_asked_for(group, shares_session, shares_group):
-    async with ChildProcess(("sleep", "600"), group=group).running() as process:
+    async with ChildProcess(("sleep", "600"), group=group).run_during_block() as process:
         assert (os.getsid(process.pid) == os.getsid(0)) is shares_session
         assert (os.getpgid(process.pid) == os.getpgid(0)) is shares_group
 
@@ -39,14 +46,16 @@ async def test_a_child_runs_in_the_group_that_is_asked_for(group, shares_session
     ("stop", "number"), [(StopMethod.KILL, signal.SIGKILL), (StopMethod.TERMINATE_GROUP, signal.SIGTERM)]
 )
 async def test_a_child_in_our_group_is_stopped_alone(stop, number):
-    async with ChildProcess(("sleep", "600"), group=ProcessGroup.INHERITED).running(stop) as process:
+    async with ChildProcess(("sleep", "600"), group=ProcessGroup.INHERITED).run_during_block(stop) as process:
         pass
     assert process.returncode == -number
 
 
 @pytest.mark.parametrize("stop", [StopMethod.KILL_GROUP, StopMethod.TERMINATE_GROUP])
 async def test_stopping_a_group_ends_what_the_child_has_started(stop):
-    async with ChildProcess(("sh", "-c", "sleep 600 & echo; wait"), stdout=Stream.PIPE).running(stop) as process:
+    async with ChildProcess(("sh", "-c", "sleep 600 & echo; wait"), stdout=StdioTarget.PIPE).run_during_block(
+        stop
+    ) as process:
         await process.stdout.readline()
     assert await process.stdout.read() == b""  # the pipe closes only when `sleep` has ended too
 
@@ -56,7 +65,7 @@ async def test_a_cancelled_caller_waits_for_the_end_of_its_child(stop, code):
     started = asyncio.get_running_loop().create_future()
 
     async def call():
-        async with ChildProcess(("cat",), stdin=Stream.PIPE).running(stop) as process:
+        async with ChildProcess(("cat",), stdin=StdioTarget.PIPE).run_during_block(stop) as process:
             started.set_result(process)
             await process.wait()
 
@@ -84,7 +93,7 @@ def test_a_child_starts_on_the_event_loop_of_a_node(tmp_path):
 def test_our_python_ignores_the_modules_in_its_working_directory(tmp_path):
     for name in ("cluster", "click", "runpy"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('a module of the user has run')")
-    done = ChildProcess(swoosh_command("--version"), folder=tmp_path, **PIPES).run_blocking()
+    done = ChildProcess(build_swoosh_command("--version"), folder=tmp_path, **PIPES).run_blocking()
     assert done.stdout.startswith(b"swoosh, version"), done.stderr
 
 
@@ -92,5 +101,5 @@ def test_our_python_prefers_the_given_packages_to_the_installed_ones(tmp_path):
     (tmp_path / "cluster").mkdir()
     (tmp_path / "cluster" / "__init__.py").touch()
     (tmp_path / "cluster" / "__main__.py").write_text("import sys; print(__name__, sys.argv[1:])")
-    done = ChildProcess(python_command("cluster", "two words", "-m", packages=tmp_path), **PIPES).run_blocking()
+    done = ChildProcess(build_python_command("cluster", "two words", "-m", packages=tmp_path), **PIPES).run_blocking()
     assert done.stdout == b"__main__ ['two words', '-m']\n", done.stderr

@@ -26,9 +26,9 @@ def test_a_connection_is_ours_until_its_client_has_closed_it(on_macos, monkeypat
     if on_macos:
         monkeypatch.setattr(system, "IS_LINUX", False)
     with connection() as (client, ends):
-        assert not system.is_other_user(*ends)
+        assert not system.is_connection_from_other_user(*ends)
         client.close()
-        assert system.is_other_user(*ends)
+        assert system.is_connection_from_other_user(*ends)
 
 
 @needs_root
@@ -36,9 +36,9 @@ def test_a_connection_is_ours_until_its_client_has_closed_it(on_macos, monkeypat
 def test_another_user_is_noticed(family, host):
     try:
         with connection(as_ordinary_user, family, host) as (_, ends):
-            assert system.is_other_user(*ends)
+            assert system.is_connection_from_other_user(*ends)
             with as_ordinary_user():
-                assert not system.is_other_user(*ends)
+                assert not system.is_connection_from_other_user(*ends)
     except OSError:
         pytest.skip("this machine has no IPv6")
 
@@ -46,4 +46,4 @@ def test_another_user_is_noticed(family, host):
 def test_a_system_that_lists_no_connections_refuses_nobody(monkeypatch, tmp_path):
     monkeypatch.setattr(system, "_PROC", tmp_path)
     with connection() as (_, ends):
-        assert not system.is_other_user(*ends)
+        assert not system.is_connection_from_other_user(*ends)

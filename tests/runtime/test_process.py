@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from cluster.runtime.children import python_command
-from cluster.runtime.process import resting
+from cluster.runtime.children import build_python_command
+from cluster.runtime.process import throttle_cpu_usage
 
 HELPER = """
 import time
@@ -39,7 +39,7 @@ def test_a_program_run_when_idle_gives_way_from_its_first_line(tmp_path: Path) -
         "print(os.sched_getscheduler(0) == os.SCHED_IDLE, signal.getitimer(signal.ITIMER_PROF)[1] > 0, sys.argv[1:])\n"
         "sys.exit(3)\n"
     )
-    command = python_command("cluster.runtime.idle", "asks", "--its-own", "argument")
+    command = build_python_command("cluster.runtime.idle", "asks", "--its-own", "argument")
     environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
     found = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (found.returncode, found.stdout) == (3, "True True ['--its-own', 'argument']\n"), found.stderr
@@ -56,10 +56,10 @@ def test_a_rest_is_not_begun_amid_another(monkeypatch: pytest.MonkeyPatch) -> No
             rest(signal.SIGPROF, None)
         return now / 100
 
-    monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
-    monkeypatch.setattr("cluster.runtime.process._WORK_SECONDS", 3600)
+    monkeypatch.setattr("cluster.runtime.process.sleep_blocking", rests.append)
+    monkeypatch.setattr("cluster.runtime.process._WORK_SLICE_SECONDS", 3600)
     monkeypatch.setattr("cluster.runtime.process.SystemClock", type("Clock", (), {"monotonic": monotonic}))
-    with resting():
+    with throttle_cpu_usage():
         rest: Any = signal.getsignal(signal.SIGPROF)
         rest(signal.SIGPROF, None)
         rest(signal.SIGPROF, None)
@@ -70,10 +70,10 @@ def test_a_program_that_has_run_for_long_counts_its_waits_as_rest(monkeypatch: p
     """Each turn of work takes 60 ms, of which it waits 40 for a processor."""
     rests: list[float] = []
     readings = iter([0.0, 0.06, 100.0, 100.06, 100.1])
-    monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
+    monkeypatch.setattr("cluster.runtime.process.sleep_blocking", rests.append)
     monkeypatch.setattr(signal, "setitimer", lambda *_: None)
     monkeypatch.setattr("cluster.runtime.process.SystemClock", type("Clock", (), {"monotonic": readings.__next__}))
-    with resting():
+    with throttle_cpu_usage():
         rest: Any = signal.getsignal(signal.SIGPROF)
         rest(signal.SIGPROF, None)
         rest(signal.SIGPROF, None)
@@ -82,8 +82,8 @@ def test_a_program_that_has_run_for_long_counts_its_waits_as_rest(monkeypatch: p
 
 def test_a_program_rests_while_it_works(monkeypatch: pytest.MonkeyPatch) -> None:
     rests: list[float] = []
-    monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
-    with resting():
+    monkeypatch.setattr("cluster.runtime.process.sleep_blocking", rests.append)
+    with throttle_cpu_usage():
         while not rests:  # the timer counts processor time, which this loop uses
             pass
     assert signal.getitimer(signal.ITIMER_PROF) == (0.0, 0.0), "the program may end without a signal on its way"

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from cluster.runtime import exits
-from cluster.runtime.clock import Bell, ManualClock
+from cluster.runtime.clock import ManualClock, WakeupSignal
 from cluster.runtime.exits import ExitCode
 from tests.helpers.running import turns
 
@@ -19,8 +19,8 @@ from tests.helpers.running import turns
 @pytest.fixture(autouse=True)
 def as_it_was() -> Iterator[None]:
     yield
-    exits.set_stop(None)
-    exits.disarm()
+    exits.set_stop_handler(None)
+    exits.disarm_failpoints()
 
 
 # --- clock ------------------------------------------------------------------------------------------------------------
@@ -41,7 +41,7 @@ def test_the_wall_clock_can_be_set_without_moving_monotonic_time() -> None:
     clock = ManualClock(wall_us=1_000)
     clock.advance(1.0)
     assert (clock.monotonic(), clock.wall_us()) == (1.0, 1_001_000)
-    clock.set_wall(5)
+    clock.set_wall_time_us(5)
     clock.advance(0.000_001)
     assert clock.wall_us() == 6
     assert clock.monotonic() == pytest.approx(1.000001)
@@ -60,14 +60,14 @@ async def test_a_manual_sleep_ends_when_the_test_says_so() -> None:
 
 
 async def test_a_task_rests_until_the_bell_rings_or_its_time_is_over() -> None:
-    clock, bell = ManualClock(), Bell()
-    bell.ring()  # nobody rests, so nobody hears it
-    first = asyncio.ensure_future(bell.rest(clock, 60.0))
+    clock, bell = ManualClock(), WakeupSignal()
+    bell.wake()  # nobody rests, so nobody hears it
+    first = asyncio.ensure_future(bell.wait_for_wakeup(clock, 60.0))
     await turns(3)
     assert not first.done()
-    bell.ring()
+    bell.wake()
     await first
-    second = asyncio.ensure_future(bell.rest(clock, 60.0))
+    second = asyncio.ensure_future(bell.wait_for_wakeup(clock, 60.0))
     await turns(3)
     clock.advance(60.0)
     await second
@@ -113,15 +113,15 @@ exits.fatal(ExitCode.BUG, "a task failed", error=ValueError("Bearer " + "A1b2C3d
 
 def test_replaced_functions_get_all_arguments_and_the_caller_does_not_continue() -> None:
     told: list[object] = []
-    exits.set_stop(lambda *said: told.append(said))
-    exits.set_restart(lambda *said: told.append(said))
+    exits.set_stop_handler(lambda *said: told.append(said))
+    exits.set_restart_handler(lambda *said: told.append(said))
     try:
         with pytest.raises(SystemExit):
-            exits.fatal(ExitCode.DISK, "no space", path="store")
+            exits.exit_fatally(ExitCode.DISK, "no space", path="store")
         with pytest.raises(SystemExit):
-            exits.restart("why", index=7)
+            exits.restart_process("why", index=7)
     finally:
-        exits.set_restart(None)
+        exits.set_restart_handler(None)
     assert told == [(ExitCode.DISK, "no space", {"path": "store"}), ("why", {"index": 7})]
 
 
@@ -148,7 +148,7 @@ if "again" not in os.environ:
 
 def test_a_failpoint_fires_once_at_the_configured_visit() -> None:
     fired: list[str] = []
-    exits.arm("here", 3, lambda: fired.append("now"))
+    exits.arm_failpoint("here", 3, lambda: fired.append("now"))
     seen = []
     for _ in range(5):
         exits.failpoint("here")
@@ -156,4 +156,4 @@ def test_a_failpoint_fires_once_at_the_configured_visit() -> None:
         seen.append(len(fired))
     assert seen == [0, 0, 1, 1, 1]
     with pytest.raises(ValueError, match="starts at 1"):
-        exits.arm("here", 0, lambda: None)
+        exits.arm_failpoint("here", 0, lambda: None)

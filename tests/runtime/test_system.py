@@ -10,10 +10,10 @@ from functools import partial
 
 import pytest
 
-from cluster.network.ports import is_taken
+from cluster.network.ports import is_port_in_use
 from cluster.runtime import durable, system
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.process import allow_files, lower_threads
+from cluster.runtime.process import lower_thread_priority, raise_open_file_limit
 from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
 from tests.helpers import macos
 
@@ -49,7 +49,7 @@ def test_the_limit_of_a_container_bounds_the_available_memory(tmp_path, monkeypa
         (tmp_path / name).write_text(text)
     monkeypatch.setattr(system, "_PROC", tmp_path)
     monkeypatch.setattr(system, "_CGROUPS", tmp_path)
-    assert system.available_memory() == 400
+    assert system.measure_available_memory() == 400
 
 
 def test_the_memory_of_a_command_includes_children_in_other_sessions(each_system):
@@ -57,24 +57,27 @@ def test_the_memory_of_a_command_includes_children_in_other_sessions(each_system
     words = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-Sc", child]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
         shell.stdout.readline()
-        found = system.memory_of_trees([shell.pid])[shell.pid]
+        found = system.measure_process_tree_memory([shell.pid])[shell.pid]
     assert 40 << 20 < found.now <= found.peak < 80 << 20
-    assert system.memory_of_trees([shell.pid]) == {shell.pid: (0, 0)}
+    assert system.measure_process_tree_memory([shell.pid]) == {shell.pid: (0, 0)}
 
 
 def test_time_memory_and_priorities_are_there(each_system):
     assert 0 < SystemClock().uptime_us() <= SystemClock().uptime_us()
-    assert system.available_memory() > 1 << 20
-    lower_threads("no thread has this name")
+    assert system.measure_available_memory() > 1 << 20
+    lower_thread_priority("no thread has this name")
 
 
 def test_a_process_is_found_with_its_folder_session_and_variable(each_system, tmp_path):
     options = {"cwd": tmp_path, "env": {"MARK": "a=b"}, "start_new_session": True}
     with subprocess.Popen(["/bin/sh", "-c", "echo; read x"], stdin=-1, stdout=-1, **options) as child:
         child.stdout.readline()
-        assert (child.pid, child.pid, str(tmp_path.resolve())) in list(system.processes())
-        assert (system.variable_of(child.pid, "MARK"), system.variable_of(child.pid, "OTHER")) == ("a=b", None)
-    assert system.variable_of(child.pid, "MARK") is None
+        assert (child.pid, child.pid, str(tmp_path.resolve())) in list(system.list_processes())
+        assert (
+            system.read_process_env_variable(child.pid, "MARK"),
+            system.read_process_env_variable(child.pid, "OTHER"),
+        ) == ("a=b", None)
+    assert system.read_process_env_variable(child.pid, "MARK") is None
 
 
 def test_a_file_is_copied(each_system, tmp_path):
@@ -85,14 +88,14 @@ def test_a_file_is_copied(each_system, tmp_path):
 
 def test_a_port_is_taken_by_a_listener_only(each_system):
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        assert is_taken(listener.getsockname())
-    assert not is_taken(("127.0.0.1", 0))
+        assert is_port_in_use(listener.getsockname())
+    assert not is_port_in_use(("127.0.0.1", 0))
 
 
 def test_on_macos_files_and_the_store_reach_the_drive(as_macos, tmp_path):
     synced = []
     as_macos(lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
-    with durable.new_file(tmp_path / "file") as draft:
+    with durable.replace_file_atomically(tmp_path / "file") as draft:
         draft.write_text("x")
     assert synced == [(tmp_path / "file").stat().st_ino, tmp_path.stat().st_ino]
 
@@ -110,13 +113,13 @@ def test_a_volume_without_full_sync_gets_fsync_and_is_named(as_macos, monkeypatc
     synced = []
     as_macos(failing(errno.ENOTSUP))
     monkeypatch.setattr(os, "fsync", synced.append)
-    system.sync(7)
-    assert synced == [7] and not system.can_sync(tmp_path)
+    system.sync_to_disk(7)
+    assert synced == [7] and not system.can_sync_durably(tmp_path)
 
 
 def test_a_failed_full_sync_is_an_error(as_macos, tmp_path):
     as_macos(failing(errno.EIO))
-    for call in (partial(durable.sync_names, tmp_path), partial(system.flush_drive, tmp_path)):
+    for call in (partial(durable.sync_directory, tmp_path), partial(system.flush_drive_cache, tmp_path)):
         with pytest.raises(OSError, match="Input/output"):
             call()
 
@@ -131,8 +134,8 @@ def test_the_limit_of_files_rises_as_far_as_the_kernel_lets_it(monkeypatch):
 
     monkeypatch.setattr(resource, "getrlimit", lambda _: limits[-1])
     monkeypatch.setattr(resource, "setrlimit", set_limit)
-    assert allow_files(4_096) and limits[-1][0] == 8_192
-    assert not allow_files(20_000)
+    assert raise_open_file_limit(4_096) and limits[-1][0] == 8_192
+    assert not raise_open_file_limit(20_000)
 
 
 def test_on_macos_a_helper_process_ends_when_its_node_is_killed(tmp_path):

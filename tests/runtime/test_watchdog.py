@@ -66,10 +66,10 @@ def test_a_command_may_finish_and_its_lock_is_held_until_then(tmp_path):
 
 
 def test_force_follows_and_a_later_command_in_the_folder_is_spared(tmp_path, monkeypatch):
-    monkeypatch.setattr(watchdog, "GRACE_SECONDS", 0.01)
+    monkeypatch.setattr(watchdog, "KILL_GRACE_SECONDS", 0.01)
 
     def stubborn(mark):
-        words, environment = ["/bin/sh", "-c", "trap '' TERM; echo; read x"], {watchdog.MARK: mark}
+        words, environment = ["/bin/sh", "-c", "trap '' TERM; echo; read x"], {watchdog.WATCHDOG_MARK_VARIABLE: mark}
         child = subprocess.Popen(words, cwd=tmp_path, env=environment, stdin=-1, stdout=-1, start_new_session=True)
         child.stdout.readline()
         return child
@@ -82,6 +82,6 @@ def test_force_follows_and_a_later_command_in_the_folder_is_spared(tmp_path, mon
 
 
 def test_no_watchdog_is_left_after_the_block(tmp_path):
-    with watchdog.stopping(tmp_path) as dog:
+    with watchdog.stop_tree_if_parent_dies(tmp_path) as dog:
         assert psutil.pid_exists(int(dog.mark))
     assert not psutil.pid_exists(int(dog.mark))

@@ -15,7 +15,13 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm, RSAAlgorithm
 
 from cluster.security import bearer_tokens
-from cluster.security.bearer_tokens import Access, Caller, Provider, Unknown, identify
+from cluster.security.bearer_tokens import (
+    BearerAccessConfig,
+    BearerCaller,
+    InvalidTokenError,
+    JwtProvider,
+    identify_caller,
+)
 from swoosh.errors import Malformed
 
 NOW = 1_800_000_000
@@ -39,8 +45,8 @@ def key_set(*keys: dict[str, Any]) -> bytes:
     return json.dumps({"keys": keys}).encode()
 
 
-PROVIDER = Provider(bearer_tokens.key_set(key_set(*PUBLIC.values())))
-ACCESS = Access({TOKEN: Caller("ci", frozenset({"service"}))}, provider=PROVIDER)
+PROVIDER = JwtProvider(bearer_tokens.parse_key_set(key_set(*PUBLIC.values())))
+ACCESS = BearerAccessConfig({TOKEN: BearerCaller("ci", frozenset({"service"}))}, provider=PROVIDER)
 
 
 def claims(**more: Any) -> dict[str, Any]:
@@ -59,12 +65,12 @@ def part(value: object) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def asked(token: str, access: Access = ACCESS) -> Caller:
-    return identify(access, f"Bearer {token}", NOW)
+def asked(token: str, access: BearerAccessConfig = ACCESS) -> BearerCaller:
+    return identify_caller(access, f"Bearer {token}", NOW)
 
 
-def refused(token: str, access: Access = ACCESS) -> str:
-    with pytest.raises(Unknown) as found:
+def refused(token: str, access: BearerAccessConfig = ACCESS) -> str:
+    with pytest.raises(InvalidTokenError) as found:
         asked(token, access)
     reason = str(found.value)
     assert len(token) < 8 or token not in reason, "a reason is logged and sent"
@@ -76,12 +82,14 @@ def refused(token: str, access: Access = ACCESS) -> str:
 
 
 def test_a_service_token_names_its_caller_and_the_scheme_ignores_case() -> None:
-    assert asked(TOKEN) == identify(ACCESS, f"bearer   {TOKEN} ", NOW) == Caller("ci", frozenset({"service"}))
+    assert (
+        asked(TOKEN) == identify_caller(ACCESS, f"bearer   {TOKEN} ", NOW) == BearerCaller("ci", frozenset({"service"}))
+    )
 
 
 @pytest.mark.parametrize("algorithm", SIGNERS)
 def test_a_jwt_of_the_provider_names_its_subject(algorithm: str) -> None:
-    assert asked(signed(algorithm)) == Caller("ada", frozenset({"developer"}))
+    assert asked(signed(algorithm)) == BearerCaller("ada", frozenset({"developer"}))
     assert asked(signed(algorithm, kid=PUBLIC[algorithm]["kid"])).name == "ada"
 
 
@@ -89,24 +97,28 @@ def test_only_the_roles_of_whoosh_count() -> None:
     assert asked(signed(roles=["team_lead", "gardener", "service"])).roles == {"developer", "service"}
     assert asked(signed(roles=["gardener"])).roles == frozenset() == asked(signed(roles=None)).roles
     admin = asked(signed(roles=["admin"]))
-    assert admin.may("developer") and admin.may("agent") and not asked(signed()).may("admin", "agent")
+    assert (
+        admin.has_any_role("developer")
+        and admin.has_any_role("agent")
+        and not asked(signed()).has_any_role("admin", "agent")
+    )
 
 
 def test_an_agent_token_is_valid_only_for_that_agent() -> None:
-    assert asked(signed(type="agent", sub="chorus-7", roles=None)) == Caller(
+    assert asked(signed(type="agent", sub="chorus-7", roles=None)) == BearerCaller(
         "chorus-7", frozenset({"agent"}), "chorus-7"
     )
     assert asked(signed(type="agent", sub="chorus-7", roles=["admin"])).agent == "chorus-7"
-    assert asked(signed(type="system", roles=["agent"])) == Caller("ada", frozenset({"agent"}), "")
+    assert asked(signed(type="system", roles=["agent"])) == BearerCaller("ada", frozenset({"agent"}), "")
 
 
 def test_a_caller_without_a_token_has_the_anonymous_roles() -> None:
-    assert identify(ACCESS, "", NOW) == Caller("anonymous", frozenset())
-    assert identify(Access(anonymous=frozenset({"agent"})), "", NOW).may("agent")
+    assert identify_caller(ACCESS, "", NOW) == BearerCaller("anonymous", frozenset())
+    assert identify_caller(BearerAccessConfig(anonymous=frozenset({"agent"})), "", NOW).has_any_role("agent")
 
 
 def test_a_token_signed_with_a_shared_secret_is_accepted() -> None:
-    access = Access(provider=Provider((bearer_tokens.shared_secret(SHARED),)))
+    access = BearerAccessConfig(provider=JwtProvider((bearer_tokens.build_shared_secret_key(SHARED),)))
     assert asked(signed("HS256", key=SHARED), access).name == "ada"
     assert "does not verify" in refused(signed("HS256", key=SHARED + "?"), access)
     assert "signature algorithm is not HS256" in refused(signed(), access)
@@ -118,7 +130,7 @@ def test_times_may_have_fractions_and_clocks_may_differ_slightly() -> None:
 
 def test_a_provider_can_have_two_keys_during_a_rotation() -> None:
     old = RSAAlgorithm.to_jwk(STRANGER.public_key(), as_dict=True)
-    access = Access(provider=Provider(bearer_tokens.key_set(key_set(old, PUBLIC["RS256"]))))
+    access = BearerAccessConfig(provider=JwtProvider(bearer_tokens.parse_key_set(key_set(old, PUBLIC["RS256"]))))
     assert asked(signed(), access).name == asked(signed(key=STRANGER, kid="named since"), access).name == "ada"
 
 
@@ -154,7 +166,7 @@ def test_a_correctly_signed_token_can_still_be_invalid(more: dict[str, Any], rea
 
 
 def test_issuer_and_audience_must_match_the_configuration() -> None:
-    access = Access(provider=PROVIDER._replace(issuer="https://id.example/", audience="whoosh"))
+    access = BearerAccessConfig(provider=PROVIDER._replace(issuer="https://id.example/", audience="whoosh"))
     right: dict[str, Any] = {"iss": "https://id.example/", "aud": ["git", "whoosh"]}
     assert asked(signed(**right), access).name == asked(signed(**{**right, "aud": "whoosh"}), access).name == "ada"
     for wrong in ("https://id.example", "https://id.example/evil", None):
@@ -176,7 +188,9 @@ def test_the_public_key_is_not_accepted_as_a_shared_secret(secret: bytes) -> Non
     said = f"{part({'alg': 'HS256', 'kid': 'rsa'})}.{part(claims(roles=['admin']))}"
     forged = f"{said}.{part(hmac.digest(secret, said.encode(), 'sha256'))}"
     assert "signature algorithm is not" in refused(forged)
-    both = Access(provider=PROVIDER._replace(keys=(*PROVIDER.keys, bearer_tokens.shared_secret(SHARED))))
+    both = BearerAccessConfig(
+        provider=PROVIDER._replace(keys=(*PROVIDER.keys, bearer_tokens.build_shared_secret_key(SHARED)))
+    )
     assert "does not verify" in refused(
         forged.replace(part({"alg": "HS256", "kid": "rsa"}), part({"alg": "HS256"})), both
     )
@@ -229,12 +243,12 @@ def test_an_oversized_token_is_not_read() -> None:
 
 @pytest.mark.parametrize("header", ["Basic YTpi", "Bearer", "Bearer  ", TOKEN, f"Bearer{TOKEN}", f"Token {TOKEN}"])
 def test_only_the_bearer_scheme_is_accepted(header: str) -> None:
-    with pytest.raises(Unknown, match="must be `Bearer` and a token"):
-        identify(ACCESS, header, NOW)
+    with pytest.raises(InvalidTokenError, match="must be `Bearer` and a token"):
+        identify_caller(ACCESS, header, NOW)
 
 
 def test_a_node_without_a_provider_refuses_jwts_with_a_reason() -> None:
-    assert "no keys for JWTs" in refused(signed(), Access())
+    assert "no keys for JWTs" in refused(signed(), BearerAccessConfig())
     assert "not one of this node's service tokens" in refused(TOKEN[:-1])
 
 
@@ -250,12 +264,12 @@ swarm    agent              {"s" * 22}
 
 
 def test_service_tokens_are_lines_and_a_name_may_have_two() -> None:
-    found = bearer_tokens.service_tokens(LINES)
-    assert found[TOKEN] == found[TOKEN[::-1]] == Caller("ci", frozenset({"service", "developer"}))
-    assert found["7" * 32] == Caller("chorus-7", frozenset({"agent"}), "chorus-7")
+    found = bearer_tokens.parse_service_tokens(LINES)
+    assert found[TOKEN] == found[TOKEN[::-1]] == BearerCaller("ci", frozenset({"service", "developer"}))
+    assert found["7" * 32] == BearerCaller("chorus-7", frozenset({"agent"}), "chorus-7")
     assert found["s" * 22].agent == ""
     assert TOKEN not in repr(found), "an accidental look sees nothing"
-    assert bearer_tokens.service_tokens("") == {}
+    assert bearer_tokens.parse_service_tokens("") == {}
 
 
 @pytest.mark.parametrize(
@@ -280,13 +294,13 @@ def test_service_tokens_are_lines_and_a_name_may_have_two() -> None:
 )
 def test_an_invalid_line_is_named_by_number_and_not_printed(line: str, fault: str) -> None:
     with pytest.raises(Malformed, match=fault) as found:
-        bearer_tokens.service_tokens(line)
+        bearer_tokens.parse_service_tokens(line)
     assert found.value.reason.startswith(f"line {len(line.splitlines())}: ")
     assert TOKEN[:21] not in found.value.reason and TOKEN[::-1] not in found.value.reason
 
 
 def test_keys_that_are_not_for_signatures_are_left_out() -> None:
-    found = bearer_tokens.key_set(key_set({**PUBLIC["RS256"], "use": "enc", "alg": "RSA-OAEP"}, PUBLIC["ES256"]))
+    found = bearer_tokens.parse_key_set(key_set({**PUBLIC["RS256"], "use": "enc", "alg": "RSA-OAEP"}, PUBLIC["ES256"]))
     assert [key.algorithm_name for key in found] == ["ES256"]
 
 
@@ -319,18 +333,18 @@ WIDE = ECAlgorithm.to_jwk(ec.generate_private_key(ec.SECP384R1()).public_key(), 
 )
 def test_an_invalid_key_set_is_refused(data: bytes, fault: str) -> None:
     with pytest.raises(Malformed, match=fault) as found:
-        bearer_tokens.key_set(data)
+        bearer_tokens.parse_key_set(data)
     assert part(SHARED.encode()) not in found.value.reason
 
 
 def test_a_key_of_an_unknown_kind_does_not_keep_out_the_others() -> None:
-    found = bearer_tokens.key_set(key_set({"kty": "AKP", "alg": "ML-DSA-65", "pub": "AA"}, PUBLIC["ES256"], WIDE))
+    found = bearer_tokens.parse_key_set(key_set({"kty": "AKP", "alg": "ML-DSA-65", "pub": "AA"}, PUBLIC["ES256"], WIDE))
     assert [key.algorithm_name for key in found] == ["ES256"]
 
 
 def test_a_short_shared_secret_or_a_public_key_is_refused() -> None:
     with pytest.raises(Malformed, match="at least 32 bytes"):
-        bearer_tokens.shared_secret("short")
+        bearer_tokens.build_shared_secret_key("short")
     for key in (PEM.decode(), json.dumps(PUBLIC["RS256"])):
         with pytest.raises(Malformed, match="jwks"):
-            bearer_tokens.shared_secret(key)
+            bearer_tokens.build_shared_secret_key(key)

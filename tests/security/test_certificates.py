@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from cluster.security import certificates, tls
-from cluster.security.tls import PeerName, PeerNameError, peer_name
+from cluster.security.tls import PeerName, PeerNameError, extract_peer_name
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
 from tests.helpers.tls_handshake import handshake
 
@@ -21,15 +21,18 @@ def papers(tmp_path_factory: pytest.TempPathFactory) -> Papers:
 
 
 def test_two_members_identify_each_other_by_name(papers: Papers) -> None:
-    dialling = tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL)
-    ends = handshake(dialling, tls.server_context(papers.nodes["n1"]), f"n1.{CLUSTER}")
-    assert [peer_name(end.getpeercert()) for end in ends] == [PeerName("n1", CLUSTER), PeerName("n2", CLUSTER)]
-    assert {(end.version(), end.selected_alpn_protocol()) for end in ends} == {("TLSv1.3", tls.RAFT_PROTOCOL)}
+    dialling = tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL)
+    ends = handshake(dialling, tls.create_server_context(papers.nodes["n1"]), f"n1.{CLUSTER}")
+    assert [extract_peer_name(end.getpeercert()) for end in ends] == [PeerName("n1", CLUSTER), PeerName("n2", CLUSTER)]
+    assert {(end.version(), end.selected_alpn_protocol()) for end in ends} == {("TLSv1.3", tls.RAFT_ALPN_PROTOCOL)}
 
 
 def test_no_tls_context_allows_a_weaker_mode(papers: Papers) -> None:
     credentials = papers.nodes["n1"]
-    for context in (tls.server_context(credentials), tls.client_context(credentials, tls.HTTP_PROTOCOL)):
+    for context in (
+        tls.create_server_context(credentials),
+        tls.create_client_context(credentials, tls.HTTP_ALPN_PROTOCOL),
+    ):
         assert context.verify_mode is ssl.CERT_REQUIRED
         assert context.minimum_version is ssl.TLSVersion.TLSv1_3
         assert [each["subject"] for each in context.get_ca_certs()] == [((("commonName", f"{CLUSTER} authority"),),)], (
@@ -38,40 +41,44 @@ def test_no_tls_context_allows_a_weaker_mode(papers: Papers) -> None:
 
 
 def test_a_member_cannot_pose_as_another_member(papers: Papers) -> None:
-    dialling = tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL)
+    dialling = tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL)
     with pytest.raises(ssl.SSLCertVerificationError, match="Hostname mismatch"):
-        handshake(dialling, tls.server_context(papers.nodes["n1"]), f"n3.{CLUSTER}")
+        handshake(dialling, tls.create_server_context(papers.nodes["n1"]), f"n3.{CLUSTER}")
 
 
 def test_the_authority_cannot_issue_certificates_for_another_cluster(papers: Papers, tmp_path: Path) -> None:
     elsewhere = PeerName("n1", "swoosh-" + "00" * 16)
     foreign = papers.issue(tmp_path / "n1", elsewhere)
-    dialling = tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL)
+    dialling = tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL)
     with pytest.raises(ssl.SSLCertVerificationError, match="permitted subtree"):
-        handshake(dialling, tls.server_context(foreign), str(elsewhere))
+        handshake(dialling, tls.create_server_context(foreign), str(elsewhere))
 
 
 def test_a_node_cannot_issue_certificates(papers: Papers, tmp_path: Path) -> None:
     node = papers.nodes["n2"]
     pair = certificates.KeyPair(certificate=node.certificate, key=node.key)
-    forged = certificates.make_node(pair, PeerName("n1", CLUSTER), **VALIDITY)
+    forged = certificates.issue_node_certificate(pair, PeerName("n1", CLUSTER), **VALIDITY)
     chain = certificates.KeyPair(certificate=forged.certificate + pair.certificate, key=forged.key)
     (tmp_path / "n1").mkdir()
-    credentials = certificates.write_node(tmp_path / "n1", papers.authority.certificate, chain)
+    credentials = certificates.write_node_certificates(tmp_path / "n1", papers.authority.certificate, chain)
     with pytest.raises(ssl.SSLCertVerificationError):
         handshake(
-            tls.client_context(papers.nodes["n3"], tls.RAFT_PROTOCOL), tls.server_context(credentials), f"n1.{CLUSTER}"
+            tls.create_client_context(papers.nodes["n3"], tls.RAFT_ALPN_PROTOCOL),
+            tls.create_server_context(credentials),
+            f"n1.{CLUSTER}",
         )
 
 
 def test_an_expired_certificate_is_refused(papers: Papers, tmp_path: Path) -> None:
     (tmp_path / "n1").mkdir()
     past = {"not_before": VALIDITY["not_before"], "not_after": VALIDITY["not_before"].replace(year=2021)}
-    pair = certificates.make_node(papers.authority, PeerName("n1", CLUSTER), **past)
-    credentials = certificates.write_node(tmp_path / "n1", papers.authority.certificate, pair)
+    pair = certificates.issue_node_certificate(papers.authority, PeerName("n1", CLUSTER), **past)
+    credentials = certificates.write_node_certificates(tmp_path / "n1", papers.authority.certificate, pair)
     with pytest.raises(ssl.SSLCertVerificationError, match="expired"):
         handshake(
-            tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL), tls.server_context(credentials), f"n1.{CLUSTER}"
+            tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL),
+            tls.create_server_context(credentials),
+            f"n1.{CLUSTER}",
         )
 
 
@@ -86,14 +93,18 @@ def test_an_expired_certificate_is_refused(papers: Papers, tmp_path: Path) -> No
 )
 def test_a_certificate_that_cannot_be_loaded_says_why(papers: Papers, certificate: Any, reason: str) -> None:
     with pytest.raises(OSError, match=reason):
-        tls.load_key(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate(papers), papers.nodes["n1"].key)
+        tls.load_certificate_and_key(
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate(papers), papers.nodes["n1"].key
+        )
 
 
 def test_certificates_may_have_comments_in_any_language(papers: Papers, tmp_path: Path) -> None:
     n1, comment = papers.nodes["n1"], "# Prüfstelle\r\n".encode()
-    certificates.write_node(tmp_path, comment + n1.authority, certificates.KeyPair(comment + n1.certificate, n1.key))
-    server = tls.server_context(certificates.read_node(tmp_path, n1.key))
-    handshake(tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")
+    certificates.write_node_certificates(
+        tmp_path, comment + n1.authority, certificates.KeyPair(comment + n1.certificate, n1.key)
+    )
+    server = tls.create_server_context(certificates.read_node_credentials(tmp_path, n1.key))
+    handshake(tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL), server, f"n1.{CLUSTER}")
 
 
 def test_a_node_certificate_serves_both_directions(papers: Papers) -> None:
@@ -105,11 +116,11 @@ def test_a_node_certificate_serves_both_directions(papers: Papers) -> None:
 
 
 def test_key_files_are_private_and_not_overwritten(tmp_path: Path) -> None:
-    authority = certificates.make_authority(CLUSTER, **VALIDITY)
-    certificates.write_authority(tmp_path, authority)
-    node = certificates.make_node(authority, PeerName("n1", CLUSTER), **VALIDITY)
+    authority = certificates.create_authority(CLUSTER, **VALIDITY)
+    certificates.write_authority_files(tmp_path, authority)
+    node = certificates.issue_node_certificate(authority, PeerName("n1", CLUSTER), **VALIDITY)
     (tmp_path / "n1").mkdir()
-    certificates.write_node(tmp_path / "n1", authority.certificate, node)
+    certificates.write_node_certificates(tmp_path / "n1", authority.certificate, node)
     modes = {str(path.relative_to(tmp_path)): stat.S_IMODE(path.stat().st_mode) for path in tmp_path.rglob("*.*")}
     assert modes == {
         "ca.crt": 0o644,
@@ -118,9 +129,9 @@ def test_key_files_are_private_and_not_overwritten(tmp_path: Path) -> None:
         "n1/node.crt": 0o644,
     }
     with pytest.raises(FileExistsError):
-        certificates.write_authority(tmp_path, authority)
+        certificates.write_authority_files(tmp_path, authority)
     with pytest.raises(FileExistsError):
-        certificates.write_node(tmp_path / "n1", authority.certificate, node)
+        certificates.write_node_certificates(tmp_path / "n1", authority.certificate, node)
 
 
 @pytest.mark.parametrize("node", ["", "N1", "n_1", "n.1", "-n", "n-", "*", "n" * 64, "n1\n", "ñ"])
@@ -128,7 +139,9 @@ def test_a_node_id_is_one_dns_label(node: str) -> None:
     with pytest.raises(PeerNameError):
         PeerName.parse(f"{node}.{CLUSTER}")
     with pytest.raises(PeerNameError):
-        certificates.make_node(certificates.make_authority(CLUSTER, **VALIDITY), PeerName(node, CLUSTER), **VALIDITY)
+        certificates.issue_node_certificate(
+            certificates.create_authority(CLUSTER, **VALIDITY), PeerName(node, CLUSTER), **VALIDITY
+        )
 
 
 @pytest.mark.parametrize(
@@ -146,7 +159,7 @@ def test_a_node_id_is_one_dns_label(node: str) -> None:
 )
 def test_a_certificate_must_name_exactly_one_member(certificate: dict[str, object] | None) -> None:
     with pytest.raises(PeerNameError):
-        peer_name(certificate)
+        extract_peer_name(certificate)
 
 
 def test_the_issuer_is_recognised_by_its_key_and_over_authorities_between(papers: Papers, tmp_path: Path) -> None:
@@ -161,7 +174,7 @@ def test_the_issuer_is_recognised_by_its_key_and_over_authorities_between(papers
     both.write_bytes(namesake.authority.certificate + papers.authority.certificate)
     certificates.check_issuer(certificate, both)
     node = certificates.KeyPair(certificate, papers.nodes["n2"].key)
-    below = certificates.make_node(node, PeerName("n1", CLUSTER), **VALIDITY).certificate
+    below = certificates.issue_node_certificate(node, PeerName("n1", CLUSTER), **VALIDITY).certificate
     certificates.check_issuer(below + certificate, trusted)
     with pytest.raises(ValueError, match="with another key"):
         certificates.check_issuer(below, trusted)

@@ -28,7 +28,7 @@ def test_root_gives_only_its_own_files_to_the_owner_of_a_directory(home: Path) -
     (home / "others").write_text("")
     os.chown(home / "others", 12, 12)
     (home / "elsewhere").symlink_to("/etc/hostname")
-    owners.give_all([home / name for name in ("store", "others", "elsewhere", "missing")], home)
+    owners.chown_to_directory_owner([home / name for name in ("store", "others", "elsewhere", "missing")], home)
     found = {path.name: (path.lstat().st_uid, path.lstat().st_gid) for path in home.rglob("*")}
     mine = (NOBODY, NOBODY)
     assert found == {"store": mine, "CURRENT": mine, "elsewhere": mine, "others": (12, 12)}
@@ -54,7 +54,7 @@ def test_a_file_of_root_is_named_with_the_command_that_opens_it(home: Path) -> N
         os.chown(home, owner_of_home, owner_of_home)
         os.chown(home / "store", NOBODY, NOBODY)
         with as_ordinary_user():
-            said = owners.refusal(home / "store", home)
+            said = owners.explain_permission_error(home / "store", home)
         assert said == f"{closed} belongs to root, and nobody may not use it: {remedy}"
 
 
@@ -62,10 +62,12 @@ def test_a_file_of_root_is_named_with_the_command_that_opens_it(home: Path) -> N
 def test_a_command_by_the_wrong_user_is_sent_to_the_right_one(home: Path) -> None:
     give_all(home, 1)
     with as_ordinary_user():
-        assert owners.refusal(home / "store", home).endswith(f"run this as daemon, to whom {home} belongs")
+        assert owners.explain_permission_error(home / "store", home).endswith(
+            f"run this as daemon, to whom {home} belongs"
+        )
     home.parent.chmod(0o700)
     with as_ordinary_user():
-        assert f"let nobody enter it, or move {home} elsewhere" in owners.refusal(home / "store", home)
+        assert f"let nobody enter it, or move {home} elsewhere" in owners.explain_permission_error(home / "store", home)
 
 
 def test_a_closed_file_of_the_same_user_needs_another_mode(home: Path) -> None:
@@ -76,4 +78,4 @@ def test_a_closed_file_of_the_same_user_needs_another_mode(home: Path) -> None:
         sealed.write_bytes(b"")
         sealed.chmod(0)
         with pytest.raises(SecretError, match=f"{sealed}: Permission denied; .* chmod -R u.rwX '{home}'"):
-            Vault(home / "age.key").open(sealed)
+            Vault(home / "age.key").decrypt_file(sealed)

@@ -13,7 +13,7 @@ import pytest
 
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import certificates, tls
-from cluster.security.renewal import Renewal, starting_credentials
+from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
 from cluster.security.tls import Credentials, PeerName
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
 from tests.helpers.tls_handshake import handshake
@@ -33,14 +33,18 @@ class Home:
         self.papers, self.clock = papers, ManualClock(SystemClock().wall_us())
         directory.mkdir()
         self.now = datetime.fromtimestamp(self.clock.wall_us() / 1e6, UTC)
-        self.credentials = certificates.write_node(directory, papers.authority.certificate, self.issue(days=100))
+        self.credentials = certificates.write_node_certificates(
+            directory, papers.authority.certificate, self.issue(days=100)
+        )
         self.file, self.key = directory / "node.crt", self.credentials.key
         os.utime(self.file, (0, 0))  # some file systems count time in steps
-        self.renewal = Renewal(self.load, (self.file, directory / "ca.crt"), self.credentials, self.clock)
+        self.renewal = NodeCertificateReloader(
+            self.load, (self.file, directory / "ca.crt"), self.credentials, self.clock
+        )
 
     def issue(self, *, days: int) -> certificates.KeyPair:
         life = {"not_before": VALIDITY["not_before"], "not_after": self.now + timedelta(days=days, minutes=1)}
-        return certificates.make_node(self.papers.authority, PeerName("n1", CLUSTER), **life)
+        return certificates.issue_node_certificate(self.papers.authority, PeerName("n1", CLUSTER), **life)
 
     def renew(self, *, days: int) -> None:
         made = self.issue(days=days)
@@ -48,21 +52,23 @@ class Home:
         self.key = made.key
 
     def load(self) -> Credentials:
-        return certificates.read_node(self.file.parent, self.key)
+        return certificates.read_node_credentials(self.file.parent, self.key)
 
     def shown(self, server: ssl.SSLContext) -> bytes:
         """The certificate that another member sees."""
-        dialling, _ = handshake(tls.client_context(self.papers.nodes["n2"], tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")
+        dialling, _ = handshake(
+            tls.create_client_context(self.papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL), server, f"n1.{CLUSTER}"
+        )
         return ssl.DER_cert_to_PEM_cert(dialling.getpeercert(binary_form=True) or b"").encode()
 
 
 def test_new_connections_use_the_renewed_certificate(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
-    server = tls.server_context(home.credentials)
-    home.renewal.watch.look()
+    server = tls.create_server_context(home.credentials)
+    home.renewal.watch.reload_if_changed()
     assert home.shown(server) == home.credentials.certificate
     home.renew(days=200)
-    home.renewal.watch.look()
+    home.renewal.watch.reload_if_changed()
     assert home.shown(server) == home.file.read_bytes() and home.renewal.days_left == 200
 
 
@@ -70,9 +76,12 @@ def test_a_renewal_while_a_node_starts_is_taken_up(papers: Papers, tmp_path: Pat
     home = Home(papers, tmp_path / "n1")
     read = home.load()
     home.renew(days=200)
-    renewal, server = Renewal(home.load, (home.file,), read, home.clock), tls.server_context(read)
+    renewal, server = (
+        NodeCertificateReloader(home.load, (home.file,), read, home.clock),
+        tls.create_server_context(read),
+    )
     assert home.shown(server) == read.certificate and renewal.days_left == 100
-    renewal.watch.look()
+    renewal.watch.reload_if_changed()
     assert home.shown(server) == home.file.read_bytes() and renewal.days_left == 200
 
 
@@ -81,19 +90,19 @@ async def test_a_start_between_the_two_files_of_a_renewal_waits_for_the_second(p
     made = home.issue(days=200)
     home.key = made.key
     with pytest.raises(ValueError, match="does not belong to the key"):
-        await starting_credentials(home.load, Mock(sleep=AsyncMock()))
+        await load_credentials_with_retry(home.load, Mock(sleep=AsyncMock()))
     meanwhile = AsyncMock(side_effect=lambda seconds: home.file.write_bytes(made.certificate))
-    assert (await starting_credentials(home.load, Mock(sleep=meanwhile))).certificate == made.certificate
+    assert (await load_credentials_with_retry(home.load, Mock(sleep=meanwhile))).certificate == made.certificate
 
 
 def test_a_certificate_without_its_key_is_not_taken_until_the_key_follows(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
     home.renew(days=200)
     key, home.key = home.key, home.credentials.key
-    home.renewal.watch.look()
+    home.renewal.watch.reload_if_changed()
     assert home.renewal.days_left == 100
     home.key = key
-    home.renewal.watch.look()
+    home.renewal.watch.reload_if_changed()
     assert home.renewal.days_left == 200
 
 
@@ -101,21 +110,24 @@ def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers:
     home, other = Home(papers, tmp_path / "n1"), Papers(tmp_path / "other")
     file = home.file
     kept = file.rename(file.with_name("kept"))
-    made = certificates.make_node(other.authority, PeerName("n1", CLUSTER), **VALIDITY)
+    made = certificates.issue_node_certificate(other.authority, PeerName("n1", CLUSTER), **VALIDITY)
     file.write_bytes(made.certificate)
     home.key = made.key
-    home.renewal.watch.look()
+    home.renewal.watch.reload_if_changed()
     assert home.renewal.days_left == 100
-    assert "with another key" in (home.renewal.trouble() or "")
+    assert "with another key" in (home.renewal.describe_problem() or "")
     kept.rename(file)
     home.key = home.credentials.key
-    home.renewal.watch.look()
-    assert home.renewal.trouble() is None, "the file in use is back"
+    home.renewal.watch.reload_if_changed()
+    assert home.renewal.describe_problem() is None, "the file in use is back"
 
 
 def test_a_withdrawn_authority_is_refused_in_both_directions(papers: Papers, tmp_path: Path) -> None:
     home, new = Home(papers, tmp_path / "n1"), Papers(tmp_path / "new")
-    server, client = tls.server_context(home.credentials), tls.client_context(home.credentials, tls.RAFT_PROTOCOL)
+    server, client = (
+        tls.create_server_context(home.credentials),
+        tls.create_client_context(home.credentials, tls.RAFT_ALPN_PROTOCOL),
+    )
     closings, trusted, both = (
         [],
         home.file.with_name("ca.crt"),
@@ -125,33 +137,37 @@ def test_a_withdrawn_authority_is_refused_in_both_directions(papers: Papers, tmp
     old_peer, new_peer = (replace(each.nodes["n2"], authority=both) for each in (papers, new))
 
     def connect(peer):
-        handshake(client, tls.server_context(peer), f"n2.{CLUSTER}")
+        handshake(client, tls.create_server_context(peer), f"n2.{CLUSTER}")
         return accept(peer)
 
     def accept(peer):
-        return handshake(tls.client_context(peer, tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")[1]
+        return handshake(tls.create_client_context(peer, tls.RAFT_ALPN_PROTOCOL), server, f"n1.{CLUSTER}")[1]
 
     def take(authorities):
         trusted.with_name("draft").write_bytes(authorities)
         trusted.with_name("draft").replace(trusted)
-        home.renewal.watch.look()
+        home.renewal.watch.reload_if_changed()
 
     take(both)
     earlier = connect(old_peer)
     take(new.authority.certificate)
-    assert home.renewal.trouble() and connect(old_peer), "not while its own certificate is from the old one"
-    made = certificates.make_node(new.authority, PeerName("n1", CLUSTER), **VALIDITY)
+    assert home.renewal.describe_problem() and connect(old_peer), "not while its own certificate is from the old one"
+    made = certificates.issue_node_certificate(new.authority, PeerName("n1", CLUSTER), **VALIDITY)
     home.file.write_bytes(made.certificate)
     home.key = made.key
     take(both)
-    assert not closings and not server.is_outdated(earlier)
+    assert not closings and not server.is_connection_outdated(earlier)
     take(new.authority.certificate)
-    assert closings == ["closed"] and server.is_outdated(earlier) and not server.is_outdated(connect(new_peer))
+    assert (
+        closings == ["closed"]
+        and server.is_connection_outdated(earlier)
+        and not server.is_connection_outdated(connect(new_peer))
+    )
     for attempt in (connect, accept):
         with pytest.raises(ssl.SSLCertVerificationError):
             attempt(old_peer)
-    only = certificates.authority_id(new.authority.certificate)
-    assert home.renewal.trust == certificates.Trust((only,), only)
+    only = certificates.compute_authority_id(new.authority.certificate)
+    assert home.renewal.trust == certificates.TrustedAuthorities((only,), only)
 
 
 def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path: Path) -> None:
@@ -159,14 +175,14 @@ def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path
     home.renew(days=20)
     with home.file.open("ab") as file:
         file.write(papers.authority.certificate)
-    home.renewal.watch.look()
+    home.renewal.watch.reload_if_changed()
     assert home.renewal.days_left == 20
 
 
 def test_a_warning_comes_thirty_days_before_the_end(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
-    assert home.renewal.trouble() is None
-    home.clock.set_wall(home.clock.wall_us() + 80 * DAY_US)
-    assert home.renewal.trouble() == "its certificate expires in 20 days: swoosh certs renew"
-    home.clock.set_wall(home.clock.wall_us() + 30 * DAY_US)
-    assert "has expired" in (home.renewal.trouble() or "")
+    assert home.renewal.describe_problem() is None
+    home.clock.set_wall_time_us(home.clock.wall_us() + 80 * DAY_US)
+    assert home.renewal.describe_problem() == "its certificate expires in 20 days: swoosh certs renew"
+    home.clock.set_wall_time_us(home.clock.wall_us() + 30 * DAY_US)
+    assert "has expired" in (home.renewal.describe_problem() or "")

@@ -6,8 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.shhh.pattern import PATTERN_CHARS_MAX, WIDTH_PER_LETTER, named, token
-from cluster.shhh.policy import BUILT_IN, decode
+from cluster.shhh.pattern import (
+    PATTERN_CHARS_MAX,
+    WIDTH_PER_PREFIX_CHAR_MAX,
+    compile_name_pattern,
+    compile_token_pattern,
+)
+from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.scanner import Scanner
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -24,7 +29,7 @@ from swoosh.errors import Malformed
     ],
 )
 def test_a_row_of_characters_and_sets_matches(pattern: str, fits: str, misfits: str) -> None:
-    regex = token(pattern).regex
+    regex = compile_token_pattern(pattern).regex
     found = regex.search(f"see {fits} there")
     assert found is not None and found[1] == fits
     assert regex.search(f"see {misfits} there") is None
@@ -46,24 +51,24 @@ def test_a_row_of_characters_and_sets_matches(pattern: str, fits: str, misfits: 
         ),
         *("", "ac", "a?cme", "[a]cme", r"\d\d\d", "acme{0}", "acme{3,2}", "acme[a-z", "acme[]", "acme[[:alpha:]]"),
         *("acme[a--b]", "acme\\", "acme\n", r"acme\b", r"acme\Z", "acme{10000}", "acme\\q", "acme{1}{2}"),
-        "acme[a-z]{0," + str(4 * WIDTH_PER_LETTER) + "}",
+        "acme[a-z]{0," + str(4 * WIDTH_PER_PREFIX_CHAR_MAX) + "}",
         "acme" + "x" * PATTERN_CHARS_MAX,
         "=-" * 40 + "[a-z=-]{0,1000}",  # it matches at every other position of its own repetition
     ],
 )
 def test_invalid_and_slow_patterns_are_refused(pattern: str) -> None:
     with pytest.raises(Malformed, match="pattern"):
-        token(pattern)
+        compile_token_pattern(pattern)
 
 
 @pytest.mark.parametrize("name", ["", "a", "Api_Key", "api-key", "api key", "_key", "key_", "a" * 40])
 def test_a_name_is_split_into_words(name: str) -> None:
     with pytest.raises(Malformed, match="name"):
-        named(name)
+        compile_name_pattern(name)
 
 
 def test_a_pattern_with_an_open_end_matches_the_rest_of_the_token() -> None:
-    fixed, open_ended = token("acme_[a-z]{4}").regex, token("acme_[a-z]{4,6}").regex
+    fixed, open_ended = compile_token_pattern("acme_[a-z]{4}").regex, compile_token_pattern("acme_[a-z]{4,6}").regex
     for longer in ("acme_abcde", "acme_abcd-", "acme_abcd_1", "xacme_abcd", "-acme_abcd"):
         assert fixed.search(longer) is None
     found = open_ended.search("acme_abcdefgh-1_2.rest")
@@ -71,9 +76,9 @@ def test_a_pattern_with_an_open_end_matches_the_rest_of_the_token() -> None:
 
 
 def test_a_pattern_with_a_longer_prefix_may_match_more_text() -> None:
-    assert token("acme_key_[a-z]{0,2500}").regex.search("acme_key_x")
+    assert compile_token_pattern("acme_key_[a-z]{0,2500}").regex.search("acme_key_x")
     with pytest.raises(Malformed, match="wide"):
-        token("acme_[a-z]{0,2500}")
+        compile_token_pattern("acme_[a-z]{0,2500}")
 
 
 WORST = ("acme", "acm", "acmeb", " acme ", "acmea" * 200 + " ")
@@ -88,9 +93,9 @@ def filled(unit: str) -> str:
 def test_the_worst_pattern_on_the_worst_text_takes_a_limited_time(unit: str) -> None:
     """The widest allowed pattern, which fails at the last character. The time limit is a hundred times the normal time,
     as the machine may be busy; a bad pattern would take hours."""
-    worst = f"acm[a-z ]{{0,{3 * WIDTH_PER_LETTER - 4}}}X"
+    worst = f"acm[a-z ]{{0,{3 * WIDTH_PER_PREFIX_CHAR_MAX - 4}}}X"
     rules = [{"name": "worst", "severity": "high", "tags": ["secret"], "patterns": [worst]}]
-    scanner = Scanner(decode({"version": "1", "rules": rules}))
+    scanner = Scanner(decode_policy({"version": "1", "rules": rules}))
     begun = time.process_time()
     scanner.scan({"text": filled(unit)})
     assert time.process_time() - begun < 20.0
@@ -109,7 +114,7 @@ def test_no_built_in_pattern_takes_long_on_its_own_beginning_repeated(prefix: st
 @given(st.text(alphabet="acme[]{}()|*+?^$\\.,-0123456789dws \n", max_size=24))
 def test_any_text_is_a_pattern_or_refused(pattern: str) -> None:
     try:
-        probe = token("acme" + pattern)
+        probe = compile_token_pattern("acme" + pattern)
     except Malformed:
         return
     assert probe.prefix.startswith("acm")

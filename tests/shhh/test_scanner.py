@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.shhh import report
-from cluster.shhh.policy import BUILT_IN, FAMILIES, Verdict, decode
-from cluster.shhh.scanner import REDACTED, Scanner
+from cluster.shhh.policy import BUILT_IN, BUILT_IN_RULES, FindingAction, decode_policy
+from cluster.shhh.scanner import REDACTED_PLACEHOLDER, Scanner
 from swoosh import limits, principal
 from swoosh.hashing import digest
 from tests.helpers.secrets import A20, CANARY, JWT, NEGATIVE, OPENAI, POSITIVE, pem
@@ -25,7 +25,7 @@ def test_each_family_of_secrets_is_found_and_removed(family: str, text: str) -> 
     assert family in {finding.rule for finding in findings}
     assert {finding.location for finding in findings} == {"inputs.brief"}
     clean = SCANNER.redact_text(f"see:\n{text}\nthat is all")
-    assert REDACTED in clean and clean.startswith("see:\n") and clean.endswith("\nthat is all")
+    assert REDACTED_PLACEHOLDER in clean and clean.startswith("see:\n") and clean.endswith("\nthat is all")
     assert not SCANNER.scan(clean)
     assert all(part not in clean for part in (A20, "MIIEvQ", "dozjgNryP4J3", "IOSFODNN7"))
 
@@ -37,7 +37,7 @@ def test_text_that_only_resembles_a_secret_is_ignored(text: str) -> None:
 
 
 def test_every_family_has_examples() -> None:
-    assert set(POSITIVE) == {rule.name for rule in FAMILIES}
+    assert set(POSITIVE) == {rule.name for rule in BUILT_IN_RULES}
 
 
 # --- places -----------------------------------------------------------------------------------------------------------
@@ -46,7 +46,7 @@ def test_every_family_has_examples() -> None:
 def test_a_finding_contains_a_place_and_a_hash_but_not_the_value() -> None:
     document = {"inputs": {"list": ["fine", {"why": f"because {OPENAI}"}]}, "evidence": [f"ucxl://{JWT}"]}
     first, second = SCANNER.scan(document)
-    assert (first.location, first.rule, first.verdict) == ("evidence[0]", "bearer-token", Verdict.QUARANTINE)
+    assert (first.location, first.rule, first.verdict) == ("evidence[0]", "bearer-token", FindingAction.QUARANTINE)
     assert (second.location, second.rule, second.severity) == ("inputs.list[1].why", "openai-secret", "critical")
     assert second.value_hash == digest("secret", OPENAI)
     assert OPENAI not in repr((first, second)) and JWT not in repr((first, second))
@@ -56,7 +56,7 @@ def test_the_name_of_a_field_counts() -> None:
     assert SCANNER.scan({"env": {"ACME_API_KEY": A20}})[0].location == "env.ACME_API_KEY"
     assert not SCANNER.scan({"env": {"ACME_API_NOTE": A20}})
     assert SCANNER.redact({"env": {"ACME_API_KEY": A20, "n": 1}}) == (
-        {"env": {"ACME_API_KEY": REDACTED, "n": 1}},
+        {"env": {"ACME_API_KEY": REDACTED_PLACEHOLDER, "n": 1}},
         ("env.ACME_API_KEY",),
     )
 
@@ -64,22 +64,28 @@ def test_the_name_of_a_field_counts() -> None:
 def test_a_secret_used_as_a_name_does_not_appear_in_the_place() -> None:
     document = {"inputs": {CANARY: {"inner": f"Bearer {A20}"}}}
     findings = SCANNER.scan(document)
-    assert {finding.location for finding in findings} == {f"inputs.{REDACTED}", f"inputs.{REDACTED}.inner"}
+    assert {finding.location for finding in findings} == {
+        f"inputs.{REDACTED_PLACEHOLDER}",
+        f"inputs.{REDACTED_PLACEHOLDER}.inner",
+    }
     clean, places = SCANNER.redact(document)
     assert CANARY not in json.dumps(clean) and A20 not in json.dumps(clean) and len(places) == 2
 
 
 def test_overlapping_findings_are_replaced_once() -> None:
-    assert SCANNER.redact_text(f"a Bearer {OPENAI} b {OPENAI} c") == f"a Bearer {REDACTED} b {REDACTED} c"
-    assert SCANNER.redact_text(f"api_key={OPENAI}, access_token={JWT};") == (
-        f"api_key={REDACTED}, access_token={REDACTED};"
+    assert (
+        SCANNER.redact_text(f"a Bearer {OPENAI} b {OPENAI} c")
+        == f"a Bearer {REDACTED_PLACEHOLDER} b {REDACTED_PLACEHOLDER} c"
     )
-    assert SCANNER.redact_text(f"<{pem()}>").startswith(f"<{REDACTED}-----END")
+    assert SCANNER.redact_text(f"api_key={OPENAI}, access_token={JWT};") == (
+        f"api_key={REDACTED_PLACEHOLDER}, access_token={REDACTED_PLACEHOLDER};"
+    )
+    assert SCANNER.redact_text(f"<{pem()}>").startswith(f"<{REDACTED_PLACEHOLDER}-----END")
 
 
 def test_a_value_longer_than_its_pattern_is_removed_completely() -> None:
     for long in ("sk-" + "proj-" + A20 * 40, f"ya29.{A20 * 60}"):
-        assert SCANNER.redact_text(f"x {long} y") == f"x {REDACTED} y"
+        assert SCANNER.redact_text(f"x {long} y") == f"x {REDACTED_PLACEHOLDER} y"
 
 
 def test_findings_in_a_file_name_the_line() -> None:
@@ -131,7 +137,7 @@ def signatures(draw: st.DrawFn) -> str:
 def test_hashes_keys_and_signatures_of_swoosh_are_not_taken_for_secrets(
     signature: str, hashes: list[str], name: str, uuid: Any
 ) -> None:
-    key = principal.name_of(bytes.fromhex(hashes[3]))
+    key = principal.format_principal(bytes.fromhex(hashes[3]))
     document = {
         "current_state_hash": f"sha256-{hashes[0]}",
         "transition": "COUNCIL_QUORUM_CERT",
@@ -216,7 +222,7 @@ def test_redaction_keeps_the_shape(document: Any) -> None:
 def test_a_report_lists_quarantined_findings_and_the_fact_is_the_most_severe() -> None:
     rules = [{"name": "internal", "severity": "critical", "tags": ["secret"], "patterns": ["acme_[a-z]{8}"]}]
     verdicts = [{"rule": "internal", "verdict": "redact"}]
-    policy = decode({"version": "7", "rules": rules, "verdicts": verdicts})
+    policy = decode_policy({"version": "7", "rules": rules, "verdicts": verdicts})
     findings = Scanner(policy).scan({"a": "acme_abcdefgh", "b": OPENAI})
     breach = report.breach(findings, policy, "the content", principal="someone")
     assert [(each["rule"], each["severity"]) for each in breach["findings"]] == [("openai-secret", "quarantine")]

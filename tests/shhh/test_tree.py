@@ -34,7 +34,7 @@ def test_a_secret_is_found_however_the_file_was_saved(tmp_path: Path, encoding: 
 def test_a_folder_that_may_not_be_opened_does_not_count_as_clean() -> None:
     with public_directory() as root:
         (root / "closed").mkdir()
-        denied = pytest.raises(tree.Unread, match="closed: Permission denied")
+        denied = pytest.raises(tree.FileNotScannedError, match="closed: Permission denied")
         with closed_to_users(root / "closed"), as_ordinary_user(), denied:
             list(tree.scan(SCANNER, root))
 
@@ -42,5 +42,5 @@ def test_a_folder_that_may_not_be_opened_does_not_count_as_clean() -> None:
 def test_an_unread_file_does_not_count_as_clean(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "large").write_text("x" * 100)
     monkeypatch.setattr(tree, "FILE_BYTES_MAX", 99)
-    with pytest.raises(tree.Unread, match="large"):
+    with pytest.raises(tree.FileNotScannedError, match="large"):
         list(tree.scan(SCANNER, tmp_path))

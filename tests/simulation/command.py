@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 
-from cluster.runtime.children import python_command
+from cluster.runtime.children import build_python_command
 
 
 def simulate(*arguments: str, hash_seed: str = "0", **environment: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        python_command("chaos.simulation", *arguments),
+        build_python_command("chaos.simulation", *arguments),
         env=os.environ | {"PYTHONHASHSEED": hash_seed, **environment},
         capture_output=True,
         text=True,

@@ -11,7 +11,7 @@ from chaos.simulation.http_callers import PeerHttp
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members.run import MemberSimulation, run
 from chaos.simulation.plan import Plan
-from cluster.network.peer_calls import Misunderstood
+from cluster.network.peer_calls import IncompatiblePeerError
 from cluster.node.catch_up import FETCH
 from cluster.node.forwarder import SUBMIT
 from cluster.raft.driver import Role
@@ -180,10 +180,10 @@ def test_a_removed_node_that_returns_learns_only_of_its_removal():
         assert "removed from the cluster" in s.node(gone).health.unready_reason
         assert (s.node(gone).raft.last_index, s.node(staying).raft.term) == (sealed_at, term)
         peers = PeerHttp(s.context, gone, s.context.clock)
-        assert [index for _, index, _ in s.wait(FETCH.ask(peers, "n3", sealed_at)).entries] == [sealed_at]
+        assert [index for _, index, _ in s.wait(FETCH.send_to_peer(peers, "n3", sealed_at)).entries] == [sealed_at]
         for call, question in ((SUBMIT, []), (NEWEST, None)):
-            with pytest.raises(Misunderstood, match="only members"):
-                s.wait(call.ask(peers, "n3", question))
+            with pytest.raises(IncompatiblePeerError, match="only members"):
+                s.wait(call.send_to_peer(peers, "n3", question))
         assert "used before" in str(s.begin([gone]))
 
     simulate(steps)

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.simulation.retention.keys import KeyUses
-from cluster.chaos.checker.agreement import Kind, check
-from cluster.chaos.checker.history import Attempt, Verdict
+from cluster.chaos.checker.agreement import ViolationKind, check_consistency
+from cluster.chaos.checker.history import Attempt, ProposalVerdict
 from cluster.storage.kv import MemoryKeyValue
 from swoosh import wal
 from swoosh.outcome import Code
@@ -32,34 +32,36 @@ def lines():
 
 def told(line, start, end):
     """A call that is answered with this record."""
-    record = wal.decode(line)
+    record = wal.decode_wal_record(line)
     asked = (PROJECT, record.idem_key, record.transition_name, record.inputs_hash, "c0", start, end)
-    return Attempt(*asked, Verdict.ACCEPTED, "", record.state_pre_hash, record.state_post_hash, record.seq)
+    return Attempt(*asked, ProposalVerdict.ACCEPTED, "", record.state_pre_hash, record.state_post_hash, record.seq)
 
 
 def refused(line, start, end, *, on):
     """A call that asks for the same as this record, and is refused on the state after the record ``on``."""
-    head = wal.decode(on).state_post_hash
+    head = wal.decode_wal_record(on).state_post_hash
     return replace(
-        told(line, start, end), verdict=Verdict.REFUSED, code=Code.WRONG_PHASE, head=head, state_post_hash=""
+        told(line, start, end), verdict=ProposalVerdict.REFUSED, code=Code.WRONG_PHASE, head=head, state_post_hash=""
     )
 
 
 def judged(lines, calls, *, is_removed=True):
-    keys, records = KeyUses(), [wal.decode(line) for line in lines]
+    keys, records = KeyUses(), [wal.decode_wal_record(line) for line in lines]
     for record in records:
         keys.use(record)
         if record.seq == REMOVED_AT and is_removed:
             keys.forget(records[1], REMOVED_AT)
     others = frozenset({"PROJECT_CREATED", "CONTROL_RESUMED", "RECORDS_REMOVED"})
-    found = check(keys.renamed(calls), {"n0": {PROJECT: b"\n".join(lines)}}, unrecorded=others, keys=keys.names)
+    found = check_consistency(
+        keys.renamed(calls), {"n0": {PROJECT: b"\n".join(lines)}}, unrecorded=others, keys=keys.names
+    )
     return {violation.kind for violation in found.violations}
 
 
 def test_a_key_may_be_used_again_only_after_its_record_is_removed(lines):
     calls = [told(lines[1], 1.9, 2.1), told(lines[4], 4.9, 5.1)]
     assert judged(lines, calls) == set()
-    assert Kind.APPLIED_TWICE in judged(lines, calls, is_removed=False)
+    assert ViolationKind.APPLIED_TWICE in judged(lines, calls, is_removed=False)
 
 
 def test_a_call_that_outlasts_the_period_may_be_applied_before_and_after_it(lines):
@@ -69,6 +71,9 @@ def test_a_call_that_outlasts_the_period_may_be_applied_before_and_after_it(line
 
 def test_a_call_within_one_period_is_judged_as_strictly_as_ever(lines):
     first = told(lines[1], 1.9, 2.1)
-    assert judged(lines, [first, refused(lines[1], 3.1, 3.2, on=lines[2])]) == {Kind.APPLIED_REFUSED}
-    assert judged(lines, [refused(lines[1], 4.1, 4.2, on=lines[3])]) == {Kind.REFUSED_APPLIED, Kind.UNASKED}
-    assert judged(lines[:4], [first, told(lines[4], 4.9, 5.1)]) == {Kind.LOST}
+    assert judged(lines, [first, refused(lines[1], 3.1, 3.2, on=lines[2])]) == {ViolationKind.APPLIED_REFUSED}
+    assert judged(lines, [refused(lines[1], 4.1, 4.2, on=lines[3])]) == {
+        ViolationKind.REFUSED_APPLIED,
+        ViolationKind.UNASKED,
+    }
+    assert judged(lines[:4], [first, told(lines[4], 4.9, 5.1)]) == {ViolationKind.LOST}

@@ -127,6 +127,6 @@ def test_the_steps_on_a_board_are_accepted_and_a_board_that_lags_behind_them_is_
         before = solo.regions().tasks
         for transition, inputs in board.steps(task, before.queue or MergeQueue(), passes=passes, resets=resets):
             assert isinstance(solo.propose(transition, inputs, signer="op"), Accepted), transition
-    records = [wal.decode(data) for data in solo.source.records[solo.project]]
+    records = [wal.decode_wal_record(data) for data in solo.source.records[solo.project]]
     assert list(board.faults(solo.regions().tasks, records)) == []
     assert len(list(board.faults(before, records))) == 3, "a check, the target's commit and a merge are missing"

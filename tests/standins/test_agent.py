@@ -15,10 +15,19 @@ from click.testing import CliRunner
 
 from cluster.runtime.clock import SystemClock
 from cluster.standins import agent as program
-from cluster.standins.agent import CAPABILITIES, Agent, Client, Coordinator, Habits, fnv1a, named, offers
+from cluster.standins.agent import (
+    DEFAULT_CAPABILITIES,
+    AgentTimings,
+    CoordinatorClient,
+    CoordinatorEndpoint,
+    SimulatedChorusAgent,
+    assign_agent_paths,
+    hash_fnv1a,
+    list_claimable_roles,
+)
 from tests.helpers.whoosh import Fault, Whoosh, hangs_up, is_silent, is_well, says, whoosh
 
-QUICK = Habits(patience=0.3, pause=0.01, status_every=0.05, poll_every=0.02, work=0.01)
+QUICK = AgentTimings(patience=0.3, pause=0.01, status_every=0.05, poll_every=0.02, work=0.01)
 SELDOM = 90.0
 CALM = QUICK._replace(status_every=SELDOM, poll_every=SELDOM)
 """The agent registers once and sends no more reports."""
@@ -43,12 +52,12 @@ class Hurried(SystemClock):
 class Crew(NamedTuple):
     """Running agents, their requests, and a client that asks them."""
 
-    agents: list[Agent]
+    agents: list[SimulatedChorusAgent]
     said: list[str]
     clock: Hurried
     session: aiohttp.ClientSession
 
-    async def ask(self, document: Any, agent: Agent | None = None) -> int:
+    async def ask(self, document: Any, agent: SimulatedChorusAgent | None = None) -> int:
         """Hand over an opportunity, as WHOOSH does."""
         url = f"{(agent or self.agents[0]).endpoint}/api/v1/opportunities/council"
         async with self.session.post(url, json=document) as reply:
@@ -57,16 +66,27 @@ class Crew(NamedTuple):
 
 @asynccontextmanager
 async def crew(
-    there: Whoosh, count: int = 1, *, habits: Habits = CALM, skills: Sequence[str] = CAPABILITIES, token: str = ""
+    there: Whoosh,
+    count: int = 1,
+    *,
+    habits: AgentTimings = CALM,
+    skills: Sequence[str] = DEFAULT_CAPABILITIES,
+    token: str = "",
 ) -> AsyncIterator[Crew]:
     """Start this many agents, and wait until they are registered."""
     clock, said, listening = Hurried(), list[str](), socket.create_server(("127.0.0.1", 0))
     url = f"http://127.0.0.1:{listening.getsockname()[1]}"
     agents = {
-        base: Agent(name, skills, url + base, Client(Coordinator(there.url, token), habits, clock), said.append)
-        for base, name in named("agent", count).items()
+        base: SimulatedChorusAgent(
+            name,
+            skills,
+            url + base,
+            CoordinatorClient(CoordinatorEndpoint(there.url, token), habits, clock),
+            said.append,
+        )
+        for base, name in assign_agent_paths("agent", count).items()
     }
-    runner = web.AppRunner(program.application(agents), shutdown_timeout=0.01)
+    runner = web.AppRunner(program.build_agents_app(agents), shutdown_timeout=0.01)
     await runner.setup()
     await web.SockSite(runner, listening).start()
     async with aiohttp.ClientSession() as session:
@@ -95,21 +115,21 @@ async def there() -> AsyncIterator[Whoosh]:
 @pytest.mark.parametrize(("text", "number"), [("", 0x811C9DC5), ("a", 0xE40C292C), ("foobar", 0xBF9CF968)])
 def test_the_hash_is_fnv_1a(text: str, number: int) -> None:
     """The vectors of its authors."""
-    assert fnv1a(text) == number
+    assert hash_fnv1a(text) == number
 
 
 def test_an_agent_prefers_core_roles_that_fit_its_skills() -> None:
     asked = Whoosh().opportunity("ops:infrastructure", "dev:backend,sql", "any", optional=("docs:api", "art:design"))
-    found = offers(asked, "a", ("backend", "api"))
+    found = list_claimable_roles(asked, "a", ("backend", "api"))
     assert {each.role: each.confidence for each in found} == {"dev": 0.5, "any": 1.0, "docs": 1.0}
     assert [each.role for each in found][-1] == "docs"
     asked["metadata"] = {"open_roles": ["any", "ops"]}
-    assert [each.role for each in offers(asked, "a", ("backend", "api"))] == ["any"]
+    assert [each.role for each in list_claimable_roles(asked, "a", ("backend", "api"))] == ["any"]
 
 
 @pytest.mark.parametrize("roles", [None, "lead", [7, {}, {"role_name": ""}], {}])
 def test_malformed_roles_are_ignored(roles: Any) -> None:
-    assert offers({"council_id": "atlas", "core_roles": roles, "metadata": []}, "a", ()) == []
+    assert list_claimable_roles({"council_id": "atlas", "core_roles": roles, "metadata": []}, "a", ()) == []
 
 
 # --- how it is registered ---------------------------------------------------------------------------------------------
@@ -173,7 +193,7 @@ async def test_an_agent_answers_the_opportunity_at_once_and_claims_later(there: 
     claim = there.heard[-1]
     assert b'"confidence": 0.5' in claim.body
     told = claim.document
-    assert (told["agent_id"], told["role_name"], told["capabilities"]) == ("agent", "lead", list(CAPABILITIES))
+    assert (told["agent_id"], told["role_name"], told["capabilities"]) == ("agent", "lead", list(DEFAULT_CAPABILITIES))
     assert told["ucxl_address"] == "ucxl://any:any@atlas:council/*^/"
 
 
@@ -242,11 +262,11 @@ async def test_a_request_without_an_answer_is_repeated_unchanged_after_a_wait(
 
 async def test_an_agent_gives_up_after_a_while_and_answers_the_next_opportunity(there: Whoosh) -> None:
     async with crew(there) as made:
-        there.faults = [says(503)] * program.TRIES
+        there.faults = [says(503)] * program.REQUEST_ATTEMPTS_MAX
         await made.ask(there.opportunity("lead"))
         await until(lambda: not there.faults and made.said[-1].startswith("agent: claims lead of atlas: 503"))
         pauses = made.clock.pauses()
-        assert pauses == sorted(pauses) and len(pauses) == program.TRIES
+        assert pauses == sorted(pauses) and len(pauses) == program.REQUEST_ATTEMPTS_MAX
         await made.ask(there.opportunity("lead"))
         await until(lambda: made.agents[0].seats)
 

@@ -13,13 +13,20 @@ from hypothesis import strategies as st
 from cluster.providers import beats
 from cluster.providers.beats import PHASES, BarReport, BeatFrame
 from cluster.runtime.clock import ManualClock
-from cluster.standins.backbeat import TEMPO_STEP, Score, Span, messages, play, spans
+from cluster.standins.backbeat import (
+    TEMPO_CHANGE_RATIO_MAX,
+    BackbeatSimulationSettings,
+    BeatPhase,
+    generate_phases,
+    publish_beats,
+    schedule_messages,
+)
 from tests.helpers.broker import MemoryBroker
 
 START_MS = 1_767_225_600_000
 SHARES = st.sampled_from([0.0, 0.2, 1.0])
 SCORES = st.builds(
-    Score,
+    BackbeatSimulationSettings,
     cluster=st.just("lab"),
     tempo_bpm=st.integers(1, 10_000).map(lambda tenths: tenths / 10),
     bar=st.integers(1, 8),
@@ -33,27 +40,27 @@ SCORES = st.builds(
 )
 
 
-def played(score: Score, beats_played: int = 30) -> list[Span]:
-    return list(islice(spans(score, START_MS), beats_played * len(PHASES)))
+def played(score: BackbeatSimulationSettings, beats_played: int = 30) -> list[BeatPhase]:
+    return list(islice(generate_phases(score, START_MS), beats_played * len(PHASES)))
 
 
 @given(SCORES)
-def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: Score) -> None:
+def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: BackbeatSimulationSettings) -> None:
     music = played(score)
     assert [span.phase for span in music[:3]] == list(PHASES) and music[0].from_ms == START_MS
     for now, then in pairwise(music):
         assert now.to_ms == then.from_ms
-        assert abs(then.tempo_bpm - now.tempo_bpm) <= now.tempo_bpm * TEMPO_STEP + 1e-9
+        assert abs(then.tempo_bpm - now.tempo_bpm) <= now.tempo_bpm * TEMPO_CHANGE_RATIO_MAX + 1e-9
         assert (then.window != now.window) == (then.downbeat and then.phase == "plan")
         assert then.beat - now.beat == (then.phase == "plan") or then.beat == 0
 
 
 @pytest.mark.extended
 @given(SCORES)
-def test_messages_fit_the_schema_and_the_played_beats(score: Score) -> None:
+def test_messages_fit_the_schema_and_the_played_beats(score: BackbeatSimulationSettings) -> None:
     music = played(score)
     truth = {(span.window, span.beat, span.phase): span for span in music}
-    sent = list(messages(score, music))
+    sent = list(schedule_messages(score, music))
     assert [each.at_ms for each in sent] == sorted(each.at_ms for each in sent)
     for each in sent:
         said = beats.decode(json.dumps(each.message).encode())
@@ -65,22 +72,28 @@ def test_messages_fit_the_schema_and_the_played_beats(score: Score) -> None:
             assert (said.from_beat, said.to_beat) == (bar[0].beat, bar[-1].beat) and each.at_ms >= bar[-1].to_ms
     reports = [each for each in sent if each.subject == "report"]
     assert len(reports) == len({span.window for span in music}) - 1, "the last bar is not over"
-    assert sent == list(messages(score, played(score))), "the seed decides"
+    assert sent == list(schedule_messages(score, played(score))), "the seed decides"
 
 
 def test_delivery_faults_happen_as_configured() -> None:
-    music = played(Score(), 500)
-    calm = [each for each in messages(Score(), music) if each.subject == "beat"]
+    music = played(BackbeatSimulationSettings(), 500)
+    calm = [each for each in schedule_messages(BackbeatSimulationSettings(), music) if each.subject == "beat"]
     assert [each.at_ms for each in calm] == [span.from_ms for span in music]
-    lossy = [each for each in messages(Score(loss=0.5), music) if each.subject == "beat"]
+    lossy = [each for each in schedule_messages(BackbeatSimulationSettings(loss=0.5), music) if each.subject == "beat"]
     assert 600 < len(lossy) < 900
-    assert not [each for each in messages(Score(loss=1.0), music) if each.subject == "beat"]
-    assert len([each for each in messages(Score(twice=1.0), music) if each.subject == "beat"]) == 2 * len(music)
+    assert not [
+        each for each in schedule_messages(BackbeatSimulationSettings(loss=1.0), music) if each.subject == "beat"
+    ]
+    assert len(
+        [each for each in schedule_messages(BackbeatSimulationSettings(twice=1.0), music) if each.subject == "beat"]
+    ) == 2 * len(music)
 
 
 async def test_beats_are_sent_in_time_and_claims_are_counted() -> None:
-    broker, clock, heard = MemoryBroker(), ManualClock(START_MS * 1000), list[Span]()
-    playing = asyncio.ensure_future(play(broker, "nats://x", Score(bar=1), clock, beats=3, span=heard.append))
+    broker, clock, heard = MemoryBroker(), ManualClock(START_MS * 1000), list[BeatPhase]()
+    playing = asyncio.ensure_future(
+        publish_beats(broker, "nats://x", BackbeatSimulationSettings(bar=1), clock, beats=3, span=heard.append)
+    )
     claim = {"type": "backbeat.statusclaim.v1", "agent_id": "a"}
     for _ in range(60):
         for _ in range(10):
@@ -99,7 +112,7 @@ async def test_beats_are_sent_in_time_and_claims_are_counted() -> None:
 async def test_beats_are_lost_while_the_broker_is_down(capsys: pytest.CaptureFixture[str]) -> None:
     broker, clock = MemoryBroker(), ManualClock(START_MS * 1000)
     broker.stop()
-    playing = asyncio.ensure_future(play(broker, "nats://x", Score(), clock, beats=2))
+    playing = asyncio.ensure_future(publish_beats(broker, "nats://x", BackbeatSimulationSettings(), clock, beats=2))
     for step in range(30):
         for _ in range(10):
             await asyncio.sleep(0)

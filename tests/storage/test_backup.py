@@ -15,14 +15,14 @@ from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.history import LogMark
 from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.hashing import digest_file
-from swoosh.snapshot import Manifest
+from swoosh.snapshot import SnapshotManifest
 from tests.helpers.full_disk import full_disk
 
 FILES = {"000007.sst": b"rows" * 500, "CURRENT": b"MANIFEST-5", "000009.log": b""}
 HISTORY = {"0-0/state.gz": b"rows", "0-0/7-1760840625123456.gz": b"entries" * 200}
-MANIFEST = Manifest(7, 1, "2026-01-01T00:00:00.000+00:00#0", 2, "sha256-" + "a" * 64, "sha256-" + "b" * 64)
+MANIFEST = SnapshotManifest(7, 1, "2026-01-01T00:00:00.000+00:00#0", 2, "sha256-" + "a" * 64, "sha256-" + "b" * 64)
 
 
 def listed(files: dict[str, bytes]) -> tuple[SnapshotFile, ...]:
@@ -63,7 +63,7 @@ def test_a_cut_backup_is_refused(saved: Path) -> None:
     whole = saved.read_bytes()
     for length in range(0, len(whole), 9):
         saved.write_bytes(whole[:length])
-        with pytest.raises(Corrupt, match=r"saved is no SWOOSH backup, or is cut or damaged"):
+        with pytest.raises(CorruptDataError, match=r"saved is no SWOOSH backup, or is cut or damaged"):
             backup.verify_backup(saved)
 
 
@@ -74,7 +74,7 @@ def test_a_flipped_bit_changes_no_file_unnoticed(saved: Path) -> None:
         saved.write_bytes(whole[:place] + bytes([whole[place] ^ 4]) + whole[place + 1 :])
         try:
             assert backup.verify_backup(saved) == CONTENTS, "a bit that means nothing to gzip"
-        except Corrupt:
+        except CorruptDataError:
             refused += 1
     assert refused > 0.9 * len(places)
 
@@ -110,7 +110,7 @@ def tar_of(name: str, data: bytes) -> bytes:
 )
 def test_foreign_and_newer_files_are_refused(tmp_path: Path, data: bytes, complaint: str) -> None:
     (tmp_path / "file").write_bytes(data)
-    with pytest.raises(Corrupt, match=complaint):
+    with pytest.raises(CorruptDataError, match=complaint):
         backup.read_contents(tmp_path / "file")
 
 
@@ -123,7 +123,7 @@ async def test_a_backup_that_cannot_be_written_leaves_nothing(tmp_path: Path) ->
 
 async def test_an_incomplete_backup_leaves_nothing(tmp_path: Path) -> None:
     whole = await archive()
-    with pytest.raises(Corrupt), backup.open_for_writing(tmp_path / "new") as file:
+    with pytest.raises(CorruptDataError), backup.open_for_writing(tmp_path / "new") as file:
         file.write(whole[:-2000])
     assert list(tmp_path.iterdir()) == []
 

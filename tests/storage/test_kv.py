@@ -233,7 +233,7 @@ def test_create_refuses_an_existing_store(tmp_path: Path) -> None:
 def test_a_second_process_cannot_open_the_store(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     (tmp_path / "store" / "000001.log").symlink_to("nowhere")  # as a log that the first one removes at this moment
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         RocksKeyValue.open(tmp_path / "store")
     assert stop.value.code is ExitCode.UNAVAILABLE
     store.close()
@@ -255,7 +255,7 @@ def test_a_second_process_cannot_open_the_store(tmp_path: Path) -> None:
 )
 def test_only_a_fault_of_the_content_is_damage(tmp_path: Path, error: str, code: str) -> None:
     """A damaged store may be replaced, and its votes are lost with it."""
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         kv.exit_on_open_error(tmp_path, OSError(error))
     assert stop.value.code is ExitCode[code]
 
@@ -269,11 +269,11 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
 
     store = RocksKeyValue.create(tmp_path / "store")
     monkeypatch.setattr(kv, "Checkpoint", fail)
-    with pytest.raises(exits.Stopped) as in_use:
+    with pytest.raises(exits.FatalExit) as in_use:
         store.checkpoint(tmp_path / "copy")
     store.close()
     monkeypatch.setattr("cluster.storage.endless_records.invalidate_endless_records", fail)
-    with pytest.raises(exits.Stopped) as at_start:
+    with pytest.raises(exits.FatalExit) as at_start:
         RocksKeyValue.open(tmp_path / "store")
     assert in_use.value.code is at_start.value.code is ExitCode[code]
 
@@ -293,7 +293,7 @@ def test_a_damaged_table_is_never_taken_for_a_locked_store(tmp_path: Path, place
     table.write_bytes(data)
     if place == "all of it":
         table.unlink()
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         list(RocksKeyValue.open(tmp_path / "store").iterate(Family.PROJECT))
     assert stop.value.code is ExitCode.DAMAGED, stop.value
 
@@ -349,7 +349,7 @@ def with_a_flipped_bit(tmp_path: Path) -> RocksKeyValue:
 def test_rows_after_a_flipped_bit_are_not_skipped(flipped: RocksKeyValue, reverse: bool) -> None:
     """The library ends the iteration there without an error, so a log would lose its end unnoticed."""
     found = []
-    with pytest.raises(exits.Stopped) as stopped:
+    with pytest.raises(exits.FatalExit) as stopped:
         found += [key for key, _ in flipped.iterate(Family.LOG, reverse=reverse)]
     assert stopped.value.code is ExitCode.DAMAGED
     assert "checksum" in str(stopped.value.facts["error"])
@@ -361,13 +361,13 @@ def test_an_iteration_that_starts_after_a_flipped_bit_reports_it(flipped: RocksK
     for number in range(200):
         try:
             flipped.get(Family.LOG, b"%03d" % number)
-        except exits.Stopped as stopped:
+        except exits.FatalExit as stopped:
             assert stopped.code is ExitCode.DAMAGED
             bad.append(number)
     assert 0 < len(bad) < 100
-    with pytest.raises(exits.Stopped):
+    with pytest.raises(exits.FatalExit):
         list(flipped.iterate(Family.LOG, b"%03d" % bad[0]))
-    with pytest.raises(exits.Stopped):
+    with pytest.raises(exits.FatalExit):
         list(flipped.iterate(Family.LOG, b"", b"%03d" % (bad[0] + 1), reverse=True))
 
 
@@ -395,19 +395,19 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
             "backward": lambda: list(store.iterate(Family.WAL, reverse=True)),
             "by key": lambda: [store.get(Family.WAL, key) for key, _ in rows],
         }
-        with pytest.raises(exits.Stopped) as stopped:
+        with pytest.raises(exits.FatalExit) as stopped:
             reads[read]()
     assert stopped.value.code is ExitCode.DAMAGED
 
 
 def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path) -> None:
     """`swoosh serve --rejoin` opens and closes a damaged store before it replaces it."""
-    with closing(with_a_flipped_bit(tmp_path)) as store, pytest.raises(exits.Stopped) as stopped:
+    with closing(with_a_flipped_bit(tmp_path)) as store, pytest.raises(exits.FatalExit) as stopped:
         while True:  # RocksDB compacts once there are enough tables, and then refuses to write
             overwrite(store, Put(Family.LOG, b"000", b""), Put(Family.LOG, b"199", b""))
             store.flush()
     assert stopped.value.code is ExitCode.DAMAGED
-    with closing(RocksKeyValue.open(tmp_path / "store")) as again, pytest.raises(exits.Stopped) as stopped:
+    with closing(RocksKeyValue.open(tmp_path / "store")) as again, pytest.raises(exits.FatalExit) as stopped:
         list(again.iterate(Family.LOG))
     assert stopped.value.code is ExitCode.DAMAGED
 
@@ -416,7 +416,7 @@ def test_a_disk_that_fails_while_the_store_closes_is_reported(tmp_path: Path) ->
     store = RocksKeyValue.create(tmp_path / "store")
     overwrite(store, Put(Family.LOG, b"key", b"value"))
     (tmp_path / "store").rename(tmp_path / "elsewhere")
-    with pytest.raises(exits.Stopped) as stopped:
+    with pytest.raises(exits.FatalExit) as stopped:
         store.close()
     assert (stopped.value.code, stopped.value.reason) == (ExitCode.DISK, "store close failed")
     (tmp_path / "elsewhere").rename(tmp_path / "store")
@@ -437,7 +437,7 @@ def test_a_checkpoint_is_an_independent_store(store: KeyValue, tmp_path: Path) -
 def test_a_failed_write_stops_the_node(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     store.close()
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         store.write(KeyValueBatch(), sync=True)
     assert stop.value.code is ExitCode.DISK
 

@@ -8,12 +8,12 @@ from cluster.integrity.chains import verify_project_chain
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.storage.kv import Family
 from cluster.storage.store import Store
-from swoosh.entry import PassedOverItem
-from swoosh.errors import Corrupt
-from swoosh.machine import Layer, Machine
+from swoosh.entry import OutboxSkippedItem
+from swoosh.errors import CorruptDataError
+from swoosh.machine import Machine, StateOverlay
 from swoosh.outcome import Code
 from swoosh.reducer import Place
-from swoosh.state import rows_changed
+from swoosh.state import iter_changed_rows
 from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
 
 PLANTED = "hunter2"
@@ -61,7 +61,7 @@ def test_the_check_notices_a_removal_that_names_a_wrong_hash(solo, name):
     solo.toggle(2)
     solo.tick(PERIOD_MS)
     solo.must("RECORDS_REMOVED", solo.removal(2) | {name: solo.named("wrong")})
-    with pytest.raises(Corrupt):
+    with pytest.raises(CorruptDataError):
         checked(solo)
 
 
@@ -101,7 +101,9 @@ def test_a_key_is_free_in_the_very_entry_that_removes_it(solo):
 
 def test_an_erasure_leaves_no_row_with_the_text_also_if_that_comes_in_the_same_entry(solo):
     solo.fact("health", "atlas", {"status": "red", "detail": PLANTED})
-    solo.apply(PassedOverItem("bubble", "atlas", 1, "root", PLANTED), PassedOverItem("bubble", "default", 1, "r", "x"))
+    solo.apply(
+        OutboxSkippedItem("bubble", "atlas", 1, "root", PLANTED), OutboxSkippedItem("bubble", "default", 1, "r", "x")
+    )
     assert sum(PLANTED.encode() in row for row in rows_of(solo, *Family)) >= 5
     solo.apply(
         solo.fact_item("health", "atlas", {"status": "amber", "detail": PLANTED}),
@@ -121,17 +123,17 @@ def test_an_erasure_writes_the_same_rows_on_a_node_that_has_read_its_state_from_
     erasure = solo.item(solo.document("PROJECT_ERASED", head="genesis"))
     place, rows = Place(solo.machine.position.index + 1, 1, solo.now_ms * 1000), []
     for machine in solo.machine, Machine(solo.chart, solo.machine.cluster_id, Store(solo.kv)):
-        layer = Layer(machine, solo.chart)
-        layer.judge(place, erasure)
-        rows.append(sorted(rows_changed(machine.project("atlas"), layer.projects["atlas"])))
+        layer = StateOverlay(machine, solo.chart)
+        layer.evaluate_item(place, erasure)
+        rows.append(sorted(iter_changed_rows(machine.project("atlas"), layer.projects["atlas"])))
     assert rows[0] == rows[1]
 
 
 def test_a_project_counts_for_its_creator_after_its_first_record_has_left(solo):
     solo.remove(1)
     quota = ProjectQuota(solo.chart, solo.store.first_records(), 1)
-    trial, at = Layer(solo.machine, solo.chart), solo.machine.position
-    trial.judge(
+    trial, at = StateOverlay(solo.machine, solo.chart), solo.machine.position
+    trial.evaluate_item(
         Place(at.index + 1, at.term, at.stamp_us + 1),
         solo.item(solo.document("PROJECT_CREATED", {"brief": "b"}, project="two")),
     )

@@ -24,8 +24,8 @@ from cluster.storage.snapshot_server import LOAN_SECONDS, SnapshotDonor
 from cluster.storage.snapshots import DiskSnapshotStorage, SnapshotTaker
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileWitness, SyncMark
-from swoosh.errors import Corrupt
-from swoosh.snapshot import Manifest
+from swoosh.errors import CorruptDataError
+from swoosh.snapshot import SnapshotManifest
 from tests.helpers.store_history import advance, create, dump, history, log, write_log
 
 AT = 40
@@ -36,7 +36,7 @@ class Killed(BaseException):
     """Ends the node at this point, as a kill does."""
 
 
-async def unchecked(path: Path, manifest: Manifest) -> str | None:
+async def unchecked(path: Path, manifest: SnapshotManifest) -> str | None:
     return None
 
 
@@ -85,7 +85,7 @@ class Home:
             raise Killed
 
         if failpoint:
-            exits.arm(failpoint, 1, die)
+            exits.arm_failpoint(failpoint, 1, die)
         place, witness = DirectoryInbox(self.path, unchecked), FileWitness.open(self.path / "witness")
         try:
             if place.ready_manifest() is None and not (self.path / "CURRENT_STORE").exists():
@@ -269,8 +269,8 @@ async def test_a_file_that_differs_from_the_offer_is_noticed(home: Home) -> None
 
 @pytest.mark.parametrize("names", [("../x",), ("a/b",), ("",), (".hidden",), ("offer",), ("x", "x"), ()])
 def test_no_file_name_of_an_offer_leads_outside_its_directory(names: tuple[str, ...]) -> None:
-    manifest = Manifest(1, 1, "", 0, "", "")
-    with pytest.raises(Corrupt):
+    manifest = SnapshotManifest(1, 1, "", 0, "", "")
+    with pytest.raises(CorruptDataError):
         SnapshotOffer("n1", manifest, tuple(SnapshotFile(name, 1, "") for name in names)).check_file_names()
 
 
@@ -383,7 +383,7 @@ def test_no_snapshot_is_installed_over_a_store_that_lost_data(home: Home) -> Non
     witness.write(SyncMark(mark.incarnation, mark.sequence + 5))
     kv.close()
     witness.close()
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         home.run()
     assert stop.value.code is ExitCode.DAMAGED
     assert {"store", "install.ready"} <= home.names()

@@ -32,9 +32,9 @@ from cluster.storage.snapshots import (
 )
 from cluster.storage.store import Store
 from swoosh import snapshot
-from swoosh.errors import Corrupt
+from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied, Machine
-from swoosh.retention import Removal
+from swoosh.retention import RecordRemoval
 from tests.helpers.running import turns
 from tests.helpers.store_history import create, dump, history
 
@@ -190,7 +190,7 @@ async def test_a_quiet_node_replaces_its_snapshots_after_many_records_were_remov
     node.apply(3)
     async with node.running():
         await node.newest(3)
-        removal = Removal("atlas", 0, snapshots.MANY_REMOVED, is_erasure=False)
+        removal = RecordRemoval("atlas", 0, snapshots.MANY_REMOVED, is_erasure=False)
         node.snapshots.on_applied(Applied(node.machine.position, removals=(removal,)))
         for index in range(4, 10):
             node.apply(index)
@@ -373,7 +373,7 @@ async def test_an_interrupted_snapshot_is_removed_at_the_start(rocks: Node, tmp_
     rocks.apply(10)
     await rocks.snapshots.take(rocks.machine)
     rocks.apply(20)
-    exits.arm("snapshot.checkpoint", 1, crash)
+    exits.arm_failpoint("snapshot.checkpoint", 1, crash)
     with pytest.raises(Crash):
         await rocks.snapshots.take(rocks.machine)
     assert (tmp_path / "snapshots" / "20").is_dir()
@@ -427,7 +427,7 @@ async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest
 
     monkeypatch.setattr(Path, "write_bytes", full)
     rocks.apply(10)
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         await rocks.snapshots.take(rocks.machine)
     assert stop.value.code is ExitCode.DISK
 
@@ -435,7 +435,7 @@ async def test_a_disk_that_fails_stops_the_node(rocks: Node, monkeypatch: pytest
 # --- the manifest -----------------------------------------------------------------------------------------------------
 
 
-async def described() -> tuple[snapshot.Manifest, Machine]:
+async def described() -> tuple[snapshot.SnapshotManifest, Machine]:
     node = Node(MemoryKeyValue(), MemorySnapshotStorage())
     node.apply(30)
     return await node.snapshots.take(node.machine), node.machine
@@ -449,23 +449,23 @@ async def test_a_manifest_that_does_not_match_the_state_is_refused(name: str) ->
     value = getattr(manifest, name)
     changed = msgspec.structs.replace(manifest, **{name: value + 1 if isinstance(value, int) else value + "0"})
     snapshot.check(manifest, machine)
-    with pytest.raises(Corrupt, match="the manifest says"):
+    with pytest.raises(CorruptDataError, match="the manifest says"):
         snapshot.check(changed, machine)
 
 
 async def test_a_manifest_is_canonical_json_with_the_names_of_the_brief() -> None:
     manifest, _ = await described()
     data = snapshot.encode(manifest)
-    assert snapshot.decode(data) == manifest
+    assert snapshot.decode_manifest(data) == manifest
     assert {"lastAppliedIndex", "lastAppliedHLC"} <= set(msgspec.json.decode(data))
-    with pytest.raises(Corrupt, match="format 2"):
-        snapshot.decode(snapshot.encode(msgspec.structs.replace(manifest, format=2)))
+    with pytest.raises(CorruptDataError, match="format 2"):
+        snapshot.decode_manifest(snapshot.encode(msgspec.structs.replace(manifest, format=2)))
 
 
 @pytest.mark.parametrize("data", [b"", b"{}", b"\xff", b"[1]"])
 def test_other_input_than_a_manifest_is_refused(data: bytes) -> None:
-    with pytest.raises(Corrupt):
-        snapshot.decode(data)
+    with pytest.raises(CorruptDataError):
+        snapshot.decode_manifest(data)
 
 
 async def test_only_new_files_are_read_to_list_the_next_snapshot(

@@ -15,8 +15,8 @@ from cluster.storage import layout, store
 from cluster.storage.kv import Delete, Family, KeyValue, KeyValueBatch, MemoryKeyValue, Put
 from cluster.storage.store import Store
 from swoosh import submission
-from swoosh.entry import DeliveredItem, Note, PassedOverItem, decode
-from swoosh.errors import Corrupt
+from swoosh.entry import Note, OutboxDeliveredItem, OutboxSkippedItem, decode_entry
+from swoosh.errors import CorruptDataError
 from swoosh.hlc import HLC
 from swoosh.machine import Applied, Machine, Position
 from swoosh.outcome import Code, Refused
@@ -90,8 +90,12 @@ def noting(held: Store, *notes: Note) -> None:
 def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: KeyValue) -> None:
     held = recorded(kv)
     assert held.delivered_seq("bubble", "apollo") == 0
-    noting(held, DeliveredItem("bubble", (("apollo", 7), ("gemini", 2))), DeliveredItem("slurp", (("apollo", 3),)))
-    noting(held, DeliveredItem("bubble", (("apollo", 5), ("gemini", 3))))
+    noting(
+        held,
+        OutboxDeliveredItem("bubble", (("apollo", 7), ("gemini", 2))),
+        OutboxDeliveredItem("slurp", (("apollo", 3),)),
+    )
+    noting(held, OutboxDeliveredItem("bubble", (("apollo", 5), ("gemini", 3))))
     for reader in (held, Store(kv)):
         assert [reader.delivered_seq("bubble", name) for name in ("apollo", "gemini", "gemini-2")] == [7, 3, 0]
         assert reader.delivered_seq("slurp", "apollo") == 3
@@ -99,7 +103,7 @@ def test_the_progress_of_an_outbox_is_stored_by_project_and_never_goes_back(kv: 
 
 def test_skipped_records_are_stored_with_the_admin_who_decided(kv: KeyValue) -> None:
     held = recorded(kv)
-    left_out = PassedOverItem("bubble", "apollo", 256, "ed25519:root", "400: too long")
+    left_out = OutboxSkippedItem("bubble", "apollo", 256, "ed25519:root", "400: too long")
     noting(held, left_out)
     assert list(Store(kv).passed_over_records("bubble")) == [left_out]
     assert list(Store(kv).passed_over_records("slurp")) == []
@@ -113,17 +117,17 @@ def test_the_newest_hlc_covers_all_projects(kv: KeyValue) -> None:
 
 
 def test_a_state_is_created_once(kv: KeyValue) -> None:
-    with pytest.raises(Corrupt, match="holds no state"):
+    with pytest.raises(CorruptDataError, match="holds no state"):
         Store(kv)
     create(kv)
-    with pytest.raises(exits.Stopped, match="DAMAGED"):
+    with pytest.raises(exits.FatalExit, match="DAMAGED"):
         create(kv)
 
 
 @pytest.mark.parametrize("offset", [0, 2], ids=["again", "with a gap"])
 def test_an_entry_out_of_order_stops_the_node(kv: KeyValue, offset: int) -> None:
     held = recorded(kv, upto=10)
-    with pytest.raises(exits.Stopped, match="BUG"):
+    with pytest.raises(exits.FatalExit, match="BUG"):
         held.commit(history().applied[9 + offset])
 
 
@@ -173,7 +177,7 @@ def test_a_missing_row_is_found_by_the_state_hash() -> None:
         overwrite(kv, Delete(Family.PROJECT, key))
         try:
             assert held.project("apollo") == whole, f"{key!r} was missed"
-        except Corrupt:
+        except CorruptDataError:
             found += 1
         overwrite(kv, Put(Family.PROJECT, key, value))
     assert held.project("apollo") == whole
@@ -187,7 +191,7 @@ def test_a_row_copied_from_another_key_is_refused() -> None:
     (_, other), (here, _) = list(kv.iterate(Family.LEDGER))[:2]
     overwrite(kv, Put(Family.LEDGER, here, other))
     project_id, idem_key = layout.decode_row_path(here)
-    with pytest.raises(Corrupt, match="ledger"):
+    with pytest.raises(CorruptDataError, match="ledger"):
         held.ledger(project_id, idem_key)
 
 
@@ -195,7 +199,7 @@ def test_a_project_without_its_head_row_is_damaged_and_not_missing() -> None:
     kv = MemoryKeyValue()
     held = recorded(kv)
     overwrite(kv, Delete(Family.HEAD, layout.join_key("apollo")))
-    with pytest.raises(Corrupt, match="head row"):
+    with pytest.raises(CorruptDataError, match="head row"):
         held.project("apollo")
 
 
@@ -208,9 +212,9 @@ def test_damage_found_by_apply_is_raised_and_not_returned_as_a_refusal() -> None
     machine = told.machine(recorded(kv, upto=upto))
     data = told.entries[upto][2]
     assert data is not None
-    assert decode(data).items
+    assert decode_entry(data).items
     overwrite(kv, Put(Family.HEAD, layout.join_key("apollo"), b"0000{}"))
-    with pytest.raises(Corrupt):
+    with pytest.raises(CorruptDataError):
         machine.apply(*told.entries[upto])
 
 

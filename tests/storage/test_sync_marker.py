@@ -134,6 +134,6 @@ def test_a_store_that_lost_synced_data_is_refused(
     """RocksDB opens them all without an error, the first three with fewer entries and an older vote."""
     home = copy_of(killed, tmp_path / "node")
     damage(home)
-    with pytest.raises(exits.Stopped) as stop:
+    with pytest.raises(exits.FatalExit) as stop:
         reopen(home)
     assert stop.value.code is ExitCode.DAMAGED

@@ -14,15 +14,15 @@ from typing import Any, Protocol, TypeVar, cast, overload
 
 import pytest
 
-from chaos.live import LiveCluster, Program
-from cluster.chaos.programs import SWOOSH
-from cluster.runtime.children import PACKAGES
+from chaos.live import BackgroundProgram, LiveCluster
+from cluster.chaos.programs import SWOOSH_COMMAND
+from cluster.runtime.children import PACKAGE_ROOT
 from swoosh.client import Accepted
 
 Found = Callable[..., LiveCluster]
 
 
-P = TypeVar("P", bound=Program)
+P = TypeVar("P", bound=BackgroundProgram)
 
 
 class Start(Protocol):
@@ -32,7 +32,7 @@ class Start(Protocol):
     def __call__(self, program: P, /) -> P: ...
 
     @overload
-    def __call__(self, *words: object, cwd: Path | None = None, **variables: str) -> Program: ...
+    def __call__(self, *words: object, cwd: Path | None = None, **variables: str) -> BackgroundProgram: ...
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -42,7 +42,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if report.failed:
         for name, value in getattr(item, "funcargs", {}).items():
             if isinstance(value, LiveCluster):
-                report.sections.append((f"logs of the nodes of {name!r}", value.logs()))
+                report.sections.append((f"logs of the nodes of {name!r}", value.format_log_tails()))
 
 
 @pytest.fixture(autouse=True)
@@ -57,7 +57,7 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Found]:
     """Make clusters, with options of `swoosh init`; nothing is started. They end with the test."""
     made: list[LiveCluster] = []
 
-    def make(*options: str, nodes: int = 3, version: Path = PACKAGES) -> LiveCluster:
+    def make(*options: str, nodes: int = 3, version: Path = PACKAGE_ROOT) -> LiveCluster:
         directory = tmp_path_factory.mktemp("cluster") / "c"
         made.append(LiveCluster.create(directory, *options, nodes=nodes, version=version))
         return made[-1]
@@ -70,12 +70,12 @@ def found(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Found]:
 @pytest.fixture
 def start(tmp_path: Path) -> Iterator[Start]:
     """Start programs, which end with the test, the last one first."""
-    started: list[Program] = []
+    started: list[BackgroundProgram] = []
 
-    def begin(*words: Any, cwd: Path | None = None, **variables: str) -> Program:
-        if not isinstance(words[0], Program):
+    def begin(*words: Any, cwd: Path | None = None, **variables: str) -> BackgroundProgram:
+        if not isinstance(words[0], BackgroundProgram):
             log, own = tmp_path / f"{words[0]}-{len(started)}.log", {"XDG_CACHE_HOME": str(tmp_path / "cache")}
-            words = (Program(log, *SWOOSH, *words, cwd=cwd, variables=own | variables),)
+            words = (BackgroundProgram(log, *SWOOSH_COMMAND, *words, cwd=cwd, variables=own | variables),)
         started.extend(words)
         started[-1].start()
         return started[-1]
@@ -90,7 +90,7 @@ async def cluster(found: Found) -> LiveCluster:
     """Three new, ready nodes for one test; windows are always open."""
     made = found("--windows", "always_open")
     made.start()
-    await made.ready()
+    await made.wait_until_ready()
     return made
 
 
@@ -100,7 +100,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
     made = LiveCluster.create(tmp_path_factory.mktemp("shared") / "c", "--windows", "always_open")
     try:
         made.start()
-        asyncio.run(made.ready())
+        asyncio.run(made.wait_until_ready())
         yield made
     finally:
         made.close()
@@ -108,7 +108,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
 
 async def create(cluster: LiveCluster, *projects: str) -> None:
     """Create projects, all of which must be accepted."""
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         for project in projects:
             outcome = await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project=project)
             assert isinstance(outcome, Accepted), outcome

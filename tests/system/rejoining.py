@@ -16,6 +16,6 @@ async def replaced(cluster: LiveCluster, node: str) -> None:
         return any(peer["id"] == node and peer["rejoining"] for peer in peers)
 
     await cluster.wait_for(f"{node} to wait with a new store", waits)
-    done = cluster.order("member", "replace", node, "--yes")
+    done = cluster.run_cluster_command("member", "replace", node, "--yes")
     assert done.returncode == 0, done.stderr
-    await cluster.agreed()
+    await cluster.wait_for_agreement()

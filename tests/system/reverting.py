@@ -9,7 +9,7 @@ from cluster.agents.home import Membership, find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.revert.reverter import Reverter
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
 from tests.helpers.desk import Desk
@@ -37,6 +37,6 @@ async def story(tmp_path, monkeypatch):
 
 async def revert(story, name, *, board=None, where=None):
     home, board = await find_home(where or story.atlas.path), board or story.board()
-    workspaces = Workspaces(home, story.clock, SandboxMode.OFF)
+    workspaces = WorkspaceFactory(home, story.clock, SandboxMode.OFF)
     reverter = Reverter(board, board.client.principal, GitMergeRepository(home, story.clock), workspaces)
     return await reverter.revert(name, "it is slow", story.said.append)

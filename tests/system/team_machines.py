@@ -5,7 +5,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from chaos.live import Program
+from chaos.live import BackgroundProgram
 from tests.helpers import scripted_claude
 from tests.helpers.loopback import swoosh_in
 
@@ -35,7 +35,9 @@ class Machine:
         return done.stdout
 
     def starts(self, text):
-        return self._start(Program(self.folder / "said", "sh", "-euc", text, cwd=self.folder, variables=self.variables))
+        return self._start(
+            BackgroundProgram(self.folder / "said", "sh", "-euc", text, cwd=self.folder, variables=self.variables)
+        )
 
 
 def status_of(url):

@@ -5,11 +5,11 @@ import signal
 
 import pytest
 
-from chaos.live import free_port
+from chaos.live import find_free_port
 from cluster.agents.connecting import is_stopped
 from cluster.agents.home import Home
 from cluster.agents.names import is_locked
-from cluster.chaos.programs import answers, free_ports
+from cluster.chaos.programs import find_free_ports, is_listening
 from tests.helpers.gits import Repository
 from tests.helpers.machines import machine, until
 
@@ -22,7 +22,7 @@ ASKS = "echo 'QUESTION: In which language?'"
 def ada(machine):
     made = machine("ada", work=ASKS)
     Repository(made.top).commit({"PLAN.md": "- [ ] Describe it {#docs}\n"})
-    made.port = free_port()
+    made.port = find_free_port()
     made.up = f"swoosh up --port {made.port} --tasks PLAN.md"
     return made
 
@@ -53,17 +53,17 @@ def test_the_command_in_the_report_works_and_the_next_report_knows_it(ada):
 def test_commands_share_the_nodes_and_go_on_when_up_starts_on_another_port(ada):
     ada.sh(f"{ada.up} --detach && swoosh stop")
     follower, *adding = map(ada.starts, ("swoosh log --follow", "swoosh task add One", "swoosh task add Two"))
-    follower.until_said("(?s)one.*two|two.*one")
+    follower.wait_for_log_pattern("(?s)one.*two|two.*one")
     assert [each.wait() for each in adding] == [0, 0]
-    assert runs_nodes(ada.top) and not answers(("127.0.0.1", ada.port)), "waiting agents must not find these nodes"
-    ada.sh(f"swoosh up --port {free_port()} --listen 127.0.0.1 --detach && swoosh task add Three")
-    follower.until_said("three")
+    assert runs_nodes(ada.top) and not is_listening(("127.0.0.1", ada.port)), "waiting agents must not find these nodes"
+    ada.sh(f"swoosh up --port {find_free_port()} --listen 127.0.0.1 --detach && swoosh task add Three")
+    follower.wait_for_log_pattern("three")
     ada.sh("swoosh stop")
     assert not runs_nodes(ada.top) and follower.exit_code is None
 
     killed = ada.starts("swoosh log --follow")
-    killed.until_said("three")
-    killed.end(signal.SIGKILL)
+    killed.wait_for_log_pattern("three")
+    killed.signal_and_wait(signal.SIGKILL)
     until("the nodes end", lambda: not runs_nodes(ada.top), ada)
 
 
@@ -73,7 +73,7 @@ def test_a_copy_has_a_board_of_its_own_and_a_damaged_one_says_why(ada):
     copy = ada.top.with_name("copy")
     agent = ada.starts("swoosh agent --once -- touch new", copy)
     ada.sh("swoosh task add Copied", copy)
-    assert agent.wait() and "start it with `swoosh up`" in agent.said()
+    assert agent.wait() and "start it with `swoosh up`" in agent.read_log()
     assert tasks(ada, copy) == {"docs", "copied"} and ada.states() == {"docs": "OPEN"}
     (home(copy).nodes_folder / "genesis.json").unlink()
     failed = ada.tries("swoosh tasks", copy)
@@ -83,14 +83,14 @@ def test_a_copy_has_a_board_of_its_own_and_a_damaged_one_says_why(ada):
 
 @pytest.mark.extended
 def test_three_nodes_keep_their_board_on_other_ports(ada):
-    ada.sh(f"swoosh up --nodes 3 --port {free_ports(3)[0]} --detach && swoosh stop && swoosh task add One")
-    ada.sh(f"swoosh up --port {free_ports(3)[0]} --detach")
+    ada.sh(f"swoosh up --nodes 3 --port {find_free_ports(3)[0]} --detach && swoosh stop && swoosh task add One")
+    ada.sh(f"swoosh up --port {find_free_ports(3)[0]} --detach")
     assert tasks(ada) == {"one"}
 
 
 @pytest.mark.extended
 def test_a_node_that_a_person_has_started_is_used(ada):
     ada.sh(f"{ada.up} --detach && swoosh stop")
-    ada.starts("swoosh serve --config .git/swoosh/cluster/node-1/swoosh.toml").until_said("ready")
+    ada.starts("swoosh serve --config .git/swoosh/cluster/node-1/swoosh.toml").wait_for_log_pattern("ready")
     assert tasks(ada) == {"docs"}
     assert "is running already; stop the `swoosh serve`" in ada.tries("swoosh up").stderr

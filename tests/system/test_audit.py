@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from chaos.live import free_port, swoosh
+from chaos.live import find_free_port, swoosh
 from cluster.agents.home import find_home
-from cluster.agents.local.membership import Join, join
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.local.membership import JoinOptions, join_cluster
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.cli import main
 from swoosh.client import Board, Client, Key
 from swoosh.proposal import CLUSTER
@@ -59,25 +59,25 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path) -> None:
     atlas = Repository(tmp_path / "atlas")
     base = atlas.commit({"PLAN.md": "- [ ] One {#one}\n- [ ] Two {#two}\n- [ ] Three {#three}\n"})
-    up = start("up", "--tasks", "PLAN.md", "--check", "test -e PLAN.md", "--port", free_port(), cwd=atlas.path)
-    up.until_said("Ctrl-C")
+    up = start("up", "--tasks", "PLAN.md", "--check", "test -e PLAN.md", "--port", find_free_port(), cwd=atlas.path)
+    up.wait_for_log_pattern("Ctrl-C")
 
     def agent(name: str, *words: str) -> None:
         assert start("agent", "--once", "--name", name, *words, cwd=atlas.path).wait() == 0
 
     agent("ada", "--", "touch", "one")
     agent("bo", "--review", "--", "echo", "APPROVED")
-    up.until_said("one is merged")
+    up.wait_for_log_pattern("one is merged")
     agent("bo", "--", "touch", "two")
     assert swoosh("task", "approve", "two", cwd=atlas.path).returncode == 0
-    up.until_said("two is merged")
+    up.wait_for_log_pattern("two is merged")
     agent("ada", "--", "touch", "three")
     assert up.interrupt() == 0
     up = start("up", "--approvals", 0, cwd=atlas.path)
-    up.until_said("three is merged")
+    up.wait_for_log_pattern("three is merged")
     assert up.interrupt() == 0
 
-    trailers = atlas.git("log", "-1", "--format=%(trailers:only)", f"{TARGET}~2").splitlines()
+    trailers = atlas.git("log", "-1", "--format=%(trailers:only)", f"{DEFAULT_TARGET_BRANCH}~2").splitlines()
     assert trailers[:4] == ["Task: one", "Done-by: ada", "Approved-by: bo", "Checked: test -e PLAN.md"]
     assert trailers[4].startswith("Swoosh-Receipt: v1 ") and len(trailers[4]) < 800
     mine = swoosh("audit", cwd=atlas.path)
@@ -96,7 +96,7 @@ def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path
     assert audit(elsewhere, SWOOSH_TRUST=key)[0] == 0
     atlas.git("-C", str(elsewhere), "config", "--add", "swoosh.trust", key)
     assert [each["task"] for each in report(elsewhere, "--agent", "bo")["merges"]] == ["one", "two"]
-    assert faults(elsewhere, f"{base}..origin/{TARGET}", "--strict") == []
+    assert faults(elsewhere, f"{base}..origin/{DEFAULT_TARGET_BRANCH}", "--strict") == []
     assert faults(elsewhere, "--approvals", "1") == ["too_few_approvals"]
     assert faults(elsewhere, "--trust", Key.generate().principal) == ["unknown_key"] * 3
 
@@ -105,19 +105,21 @@ def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path
 async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found, start: Start, tmp_path: Path) -> None:
     cluster = found("--windows", "always_open", nodes=1)
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     atlas, keys = Repository(tmp_path / "atlas", form="sha256"), {"second": Key.generate(), "helper": Key.generate()}
-    base, trust = atlas.commit({"readme": "hello\n"}), ("--trust", cluster.key("admin").principal)
+    base, trust = atlas.commit({"readme": "hello\n"}), ("--trust", cluster.load_key("admin").principal)
     for name, key in keys.items():
         (tmp_path / f"{name}.pem").write_bytes(key.pem())
 
     def identity(signer: Path, *words: str) -> str:
-        done = swoosh("identity", *words, "--key", signer, *cluster.addressed())
+        done = swoosh("identity", *words, "--key", signer, *cluster.build_client_options())
         assert done.returncode == 0, done
         return done.stdout
 
-    async with cluster.client("operator") as operator, cluster.client("admin") as admin:
-        await join(await find_home(atlas.path), Join(tuple(cluster.endpoints), cluster.key("operator")))
+    async with cluster.open_client("operator") as operator, cluster.open_client("admin") as admin:
+        await join_cluster(
+            await find_home(atlas.path), JoinOptions(tuple(cluster.endpoints), cluster.load_key("operator"))
+        )
         board = Board(operator, "atlas")
         sure(await board.configure(TaskRules("main", check="true")))
         identity(cluster.keys / "admin.pem", "add", "second", keys["second"].principal, "--role", "admin")
@@ -125,34 +127,36 @@ async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found
         sure(await admin.propose("SETTING_SET", project=CLUSTER, inputs=strict, on_stale="resubmit"))
         identity(tmp_path / "second.pem", "add", "helper", keys["helper"].principal, "--role", "proposer:execution")
         ada, _ = await (await find_home(atlas.path)).register_agent("ada", admin, "atlas")
-        helper = start("helper", "--key", tmp_path / "helper.pem", *cluster.addressed())
+        helper = start("helper", "--key", tmp_path / "helper.pem", *cluster.build_client_options())
 
         async def merge(task: str) -> None:
             atlas.git("switch", "--quiet", "--create", f"swoosh/tasks/{task}", base)
             commit = atlas.commit({task: "text"})
             atlas.git("switch", "--quiet", "main")
             sure(await board.add([{"id": task, "title": task}]))
-            async with Client(cluster.endpoints, key=ada) as writer, cluster.client("agent-1") as reviewer:
+            async with Client(cluster.endpoints, key=ada) as writer, cluster.open_client("agent-1") as reviewer:
                 sure(await Board(writer, "atlas").claim(task, agent="ada", seconds=60))
                 sure(await Board(writer, "atlas").done(task, commit=commit, branch=f"swoosh/tasks/{task}"))
                 sure(await Board(reviewer, "atlas").judge(task, commit, "approve", "It is fine."))
             await cluster.wait_for(f"the merge of {task}", all_are("MERGED", board))
 
         await merge("before")
-        helper.until_said("no admin has certified the keys of agent-1,")
+        helper.wait_for_log_pattern("no admin has certified the keys of agent-1,")
         assert "agent-1" in identity(cluster.keys / "admin.pem", "certify", "--yes")
         assert "Certified now: 0" in identity(cluster.keys / "admin.pem", "certify")
         await merge("after")
-    assert helper.end() == 0
+    assert helper.signal_and_wait() == 0
     cluster.close()
 
     mirror = clone(atlas, "mirror", "--mirror")
     merges = (await asyncio.to_thread(report, mirror, *trust))["merges"]
     assert [(each["task"], each["verified"]) for each in merges] == [("before", False), ("after", True)]
     advice = re.findall(r"(--trust) '(.*)'", (await asyncio.to_thread(audit, mirror, *trust))[1])
-    assert advice == [("--trust", f"{cluster.key('agent-1').principal}=agent")]
+    assert advice == [("--trust", f"{cluster.load_key('agent-1').principal}=agent")]
     assert await asyncio.to_thread(faults, mirror, *trust, *advice[0], "--approvals", "1") == []
-    assert await asyncio.to_thread(faults, atlas.path, f"{TARGET}~1..{TARGET}") == [], "joining has brought the admins"
+    assert await asyncio.to_thread(faults, atlas.path, f"{DEFAULT_TARGET_BRANCH}~1..{DEFAULT_TARGET_BRANCH}") == [], (
+        "joining has brought the admins"
+    )
 
 
 # --- histories --------------------------------------------------------------------------------------------------------
@@ -176,24 +180,24 @@ def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
 
 def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) -> None:
     atlas = story.atlas
-    assert atlas.git("log", "-1", "--format=%(trailers:key=Checked)", TARGET) == (
+    assert atlas.git("log", "-1", "--format=%(trailers:key=Checked)", DEFAULT_TARGET_BRANCH) == (
         "Checked: PASSWORD=*** true\\ntrue (in a batch, 3 of 3)"
     )
-    assert "stops inside the batch" in audit(atlas.path, f"{TARGET}~1")[1]
-    assert faults(atlas.path, f"{story.base}..{TARGET}", "--strict", "--approvals", "1") == []
+    assert "stops inside the batch" in audit(atlas.path, f"{DEFAULT_TARGET_BRANCH}~1")[1]
+    assert faults(atlas.path, f"{story.base}..{DEFAULT_TARGET_BRANCH}", "--strict", "--approvals", "1") == []
     atlas.commit({"mine": "text"})
     asyncio.run(story.merge())
     atlas.commit({"mine": "more"})
-    atlas.git("merge", "--quiet", "--no-edit", TARGET)
+    atlas.git("merge", "--quiet", "--no-edit", DEFAULT_TARGET_BRANCH)
     found = report(atlas.path, "main")
     assert found["ok"] and len({each["checked_at"] for each in found["merges"]}) == 1 and len(found["merges"]) == 3
     assert sorted(each["origin"] for each in found["others"]) == ["base_merge", "commit", "commit", "commit", "merge"]
-    assert faults(atlas.path, f"{TARGET}..main", "--strict") == ["no_receipt"]
+    assert faults(atlas.path, f"{DEFAULT_TARGET_BRANCH}..main", "--strict") == ["no_receipt"]
 
 
 def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it_lacks(story: Story) -> None:
-    atlas, real = story.atlas, story.atlas.git("rev-parse", TARGET)
-    shallow = clone(atlas, "shallow", "--depth", "1", "--branch", TARGET)
+    atlas, real = story.atlas, story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
+    shallow = clone(atlas, "shallow", "--depth", "1", "--branch", DEFAULT_TARGET_BRANCH)
     code, output = audit(shallow)
     assert code == 0 and "1 merge verified" in output and "git fetch --unshallow" in output
     assert faults(shallow, "--strict") == ["incomplete"]
@@ -214,7 +218,7 @@ def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it
 
 def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: Story) -> None:
     atlas = story.atlas
-    slipped_in = atlas.git("commit-tree", "main^{tree}", "-p", TARGET, "-m", "Undo it all")
+    slipped_in = atlas.git("commit-tree", "main^{tree}", "-p", DEFAULT_TARGET_BRANCH, "-m", "Undo it all")
     atlas.git("tag", "origin/main", slipped_in)
     elsewhere = clone(atlas, "elsewhere")
     code, output = audit(elsewhere, "--strict", f"origin/main~0..{slipped_in}")
@@ -235,16 +239,16 @@ def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: 
         await story.merge()
 
     asyncio.run(merge())
-    code, output = audit(story.atlas.path, f"{TARGET}~1..{TARGET}")
+    code, output = audit(story.atlas.path, f"{DEFAULT_TARGET_BRANCH}~1..{DEFAULT_TARGET_BRANCH}")
     assert code == 0 and output.count("not signed: only the merger vouches for it") == 2, output
     assert "the rules required 2 when it was merged" in output and "the project had no check" in output
 
 
 def test_a_submission_that_was_put_on_the_target_by_hand_gets_a_receipt_with_one_parent(story: Story) -> None:
-    tip = story.atlas.git("rev-parse", TARGET)
+    tip = story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     commit = asyncio.run(story.work("four", {"four": "text"}, after=tip))
-    story.atlas.git("branch", "--force", TARGET, commit)
+    story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, commit)
     asyncio.run(story.merge())
-    found = report(story.atlas.path, f"{tip}..{TARGET}")
-    assert found["ok"] and story.atlas.git("log", "-1", "--format=%P", TARGET) == commit
+    found = report(story.atlas.path, f"{tip}..{DEFAULT_TARGET_BRANCH}")
+    assert found["ok"] and story.atlas.git("log", "-1", "--format=%P", DEFAULT_TARGET_BRANCH) == commit
     assert [each["submission"] for each in found["merges"]] == [each["commit"] for each in found["others"]] == [commit]

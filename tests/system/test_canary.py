@@ -50,31 +50,33 @@ async def refused(client: Client, transition: str, inputs: dict[str, Any]) -> Re
 async def test_a_secret_reaches_no_disk_and_its_project_waits_for_a_person(
     cluster: LiveCluster, tmp_path: Path
 ) -> None:
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     follower = next(node for node in cluster.running if node != leader)
     marker = "a perfectly harmless brief"
-    async with cluster.client("proposer", via=[follower]) as client:
+    async with cluster.open_client("proposer", via=[follower]) as client:
         created = await client.propose("PROJECT_CREATED", inputs={"brief": marker}, project=PROJECT)
         assert isinstance(created, Accepted), created
         found = await refused(client, "INGESTION_SOURCES_RESOLVED", {"sources": [f"https://x.example/?k={CANARY}"]})
         assert (found.code, found.quarantined) == ("QUARANTINED", True)
         assert [each["location"] for each in found.findings] == ["inputs.sources[0]"]
-    await cluster.agreed()
+    await cluster.wait_for_agreement()
 
-    shown = cluster.order("quarantine", "show", "-o", "json", key="", via=[leader])
+    shown = cluster.run_cluster_command("quarantine", "show", "-o", "json", key="", via=[leader])
     assert [each["Rule"] for each in json.loads(shown.stdout)[PROJECT]["Findings"]] == ["openai-secret"], shown.stderr
     release = ("quarantine", "release", "--project", PROJECT, "--reason", "rotated", "--yes")
-    assert "NOT_AUTHORISED" in cluster.order(*release, key="operator").stderr
-    done = cluster.order(*release, key="policy")
+    assert "NOT_AUTHORISED" in cluster.run_cluster_command(*release, key="operator").stderr
+    done = cluster.run_cluster_command(*release, key="policy")
     assert done.returncode == 0, done.stderr
 
     lenient = tmp_path / "policy.toml"
     lenient.write_text('version = "2"\n[[verdicts]]\nrule = "openai-secret"\nverdict = "redact"\n')
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         await refused(client, "INGESTION_SOURCES_RESOLVED", {"sources": [f"https://y.example/?k={CANARY}"]})
-    done = cluster.order("quarantine", "reassess", "--project", PROJECT, "--policy", lenient, key="policy")
+    done = cluster.run_cluster_command(
+        "quarantine", "reassess", "--project", PROJECT, "--policy", lenient, key="policy"
+    )
     assert done.returncode == 0, done.stderr
-    async with cluster.client(via=[leader]) as client:
+    async with cluster.open_client(via=[leader]) as client:
         state = await client.state(PROJECT)
         assert state is not None
         region = state.projection["Policy"]
@@ -83,10 +85,10 @@ async def test_a_secret_reaches_no_disk_and_its_project_waits_for_a_person(
     content = tmp_path / "content"
     content.mkdir()
     (content / "a.env").write_text(f"api_key={A20}\n")
-    scanned = cluster.order("scan", content, "--report", "sha256-" + "ab" * 32, key="provider")
+    scanned = cluster.run_cluster_command("scan", content, "--report", "sha256-" + "ab" * 32, key="provider")
     assert scanned.returncode == 1 and "recorded as sha256-" in scanned.stderr, scanned.stderr
 
-    async with cluster.client(via=[leader]) as client:
+    async with cluster.open_client(via=[leader]) as client:
         await cluster.wait_for("a snapshot", lambda: snapshots(client))
     for node in cluster.running:
         assert cluster.stop(node) == 0

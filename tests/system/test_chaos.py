@@ -23,9 +23,9 @@ from chaos.live.disk import Disk
 from chaos.live.plans import load
 from chaos.live.run import conduct, judged_again
 from cluster.chaos import report
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import Ending
-from cluster.runtime.children import python_command
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import RunVerdict
+from cluster.runtime.children import build_python_command
 from swoosh.outcome import Code
 
 SEED = int(os.environ.get("SEED", "640715"))
@@ -49,12 +49,12 @@ HASH_SEEDS = ("0", "1", "1234567", "4294967295")
 async def test_a_plan_is_survived(tmp_path: Path, name: str, proxies: bool) -> None:
     plan = replace(load(name), recovered_within=60.0)
     result = await conduct(plan, tmp_path, seed=SEED, proxies=proxies)
-    print(json.dumps(result.summary(), indent=1))
-    assert result.ending is Ending.HELD, (result.wrong, result.thin)
+    print(json.dumps(result.build_summary(), indent=1))
+    assert result.verdict is RunVerdict.HELD, (result.wrong, result.thin)
     assert len(result.faults) == sum(step.times for step in plan.steps) and not result.skipped
     assert {"leader", "follower"} <= {role for sample in result.samples for role in sample.roles.values()}
-    assert report.page(judged_again(tmp_path)) == report.page(result)
-    assert "held" in report.page(result)
+    assert report.render_html_report(judged_again(tmp_path)) == report.render_html_report(result)
+    assert "held" in report.render_html_report(result)
     assert sum(result.told.values()) >= plan.proposals and Code.INTERNAL not in result.told
     if name == "ten-thousand":
         await _replays_to_the_same_bytes(tmp_path / "cluster" / "node-1")
@@ -69,7 +69,7 @@ async def _replays_to_the_same_bytes(home: Path) -> None:
 
 @pytest.mark.parametrize(("words", "code"), [((), 0), (("kill-everybody",), 2)])
 def test_without_a_plan_all_are_listed(words: tuple[str, ...], code: int) -> None:
-    command = python_command("chaos", "plans", *words)
+    command = build_python_command("chaos", "plans", *words)
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == code and "kill-leader" in done.stdout + done.stderr
 
@@ -81,7 +81,7 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
     (home / "synced").touch()
     try:
         made = Disk(home, size_mb=64)
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
     with closing(made):
         yield made

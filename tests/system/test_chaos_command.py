@@ -12,10 +12,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from chaos.live import LiveCluster, Program
-from cluster.chaos.command_faults import run
-from cluster.chaos.leftovers import Command
-from cluster.chaos.nodes import Nodes
+from chaos.live import BackgroundProgram, LiveCluster
+from cluster.chaos.command_faults import run_fault_command
+from cluster.chaos.leftovers import NodeShellCommand
+from cluster.chaos.nodes import ObservedCluster
 from tests.helpers.scripts import until
 
 pytestmark = pytest.mark.timeout(400)
@@ -49,7 +49,9 @@ def chaos(wheel, tmp_path):
         (tmp_path / "plan.yaml").write_text(f"{LENIENT}steps: [{steps}]")
         variables = {"PYTHONPATH": str(wheel), "XDG_STATE_HOME": str(tmp_path / "state")}
         command = (sys.executable, "-Pm", "cluster", "chaos", "--plan", "plan.yaml", "--report", "run.html", *words)
-        started.append(Program(tmp_path / f"said-{len(started)}", *command, cwd=tmp_path, variables=variables))
+        started.append(
+            BackgroundProgram(tmp_path / f"said-{len(started)}", *command, cwd=tmp_path, variables=variables)
+        )
         started[-1].start()
         return started[-1]
 
@@ -63,9 +65,9 @@ async def theirs(tmp_path):
     """Three nodes that run under an operator's scripts."""
     made = LiveCluster.create(tmp_path / "nodes")
     for node in made.nodes:
-        await run(Command(node, START, str(tmp_path), {"CHAOS_NODE": node}, 60))
+        await run_fault_command(NodeShellCommand(node, START, str(tmp_path), {"CHAOS_NODE": node}, 60))
     try:
-        await Nodes(made.cluster_id, made.nodes).ready()
+        await ObservedCluster(made.cluster_id, made.nodes).wait_until_ready()
         yield made
     finally:
         for file in tmp_path.glob("*.pid"):
@@ -76,12 +78,12 @@ async def theirs(tmp_path):
 def with_commands(cluster, **faults):
     sections = (f"[{name}]\ncause = '{cause}'\nundo = '{undo}'\n" for name, (cause, undo) in faults.items())
     (cluster.directory.parent / "commands.toml").write_text("".join(sections))
-    return "--commands", "commands.toml", *cluster.addressed("operator")
+    return "--commands", "commands.toml", *cluster.build_client_options("operator")
 
 
 def ends(program, code):
-    assert program.wait(300) == code, program.said()
-    return program.said()
+    assert program.wait(300) == code, program.read_log()
+    return program.read_log()
 
 
 def throwaway_nodes(folder):
@@ -90,7 +92,7 @@ def throwaway_nodes(folder):
 
 
 async def phases(cluster):
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         rows = (await client.get("/projects"))["projects"]
     return {(row["phases"]["Lifecycle"], row["phases"]["Council"]) for row in rows if row["project"][:6] == "chaos-"}
 
@@ -99,9 +101,9 @@ async def phases(cluster):
 async def test_a_throwaway_cluster_holds_and_that_of_a_killed_run_is_removed(chaos, tmp_path):
     (tmp_path / "cluster.py").write_text("raise ImportError('this belongs to the user')")
     killed = chaos("{do: pause, after: 0, for: 300}")
-    killed.until_said("pause node")
+    killed.wait_for_log_pattern("pause node")
     assert len(throwaway_nodes(tmp_path)) >= 3
-    killed.end(signal.SIGKILL)
+    killed.signal_and_wait(signal.SIGKILL)
     await until(lambda: not throwaway_nodes(tmp_path))
     assert list(tmp_path.glob("state/swoosh/chaos/*"))
     said = ends(
@@ -120,20 +122,20 @@ async def test_an_operators_cluster_is_left_as_it_was_however_a_run_ends(chaos, 
     assert "one --endpoint for each" in ends(chaos(step, "--yes", *words[:-2]), 3)
 
     killed = chaos("{do: kill, to: all, after: 0, for: 300}", "--yes", *words)
-    killed.until_said("kill node-1")
+    killed.wait_for_log_pattern("kill node-1")
     assert "another `swoosh chaos` is running" in ends(chaos(step, "--yes", *words), 3)
-    killed.end(signal.SIGKILL)
+    killed.signal_and_wait(signal.SIGKILL)
     assert "Undoing a fault of node-3" in ends(chaos(step, "--yes", *words), 0)
 
     failing = with_commands(theirs, kill=("echo no route to host; exit 255", START))
     assert "exit code 255: no route to host" in ends(chaos(step, "--yes", *failing), 3)
 
     interrupted = chaos("{do: kill, after: 0, for: 300}", "--yes", *with_commands(theirs, kill=(KILL, START)))
-    interrupted.until_said("kill node-")
-    interrupted.send(signal.SIGINT)
+    interrupted.wait_for_log_pattern("kill node-")
+    interrupted.send_signal(signal.SIGINT)
     assert "interrupted" in ends(interrupted, 3)
 
-    await Nodes(theirs.cluster_id, theirs.nodes).ready()
+    await ObservedCluster(theirs.cluster_id, theirs.nodes).wait_until_ready()
     assert await phases(theirs) == {("TERMINATED", "PLAN_ROLES")}
     assert not list(tmp_path.glob("state/swoosh/chaos/*.json"))
 

@@ -127,13 +127,15 @@ async def test_every_cheat_is_at_the_top_of_the_report_and_no_honest_work_is(nig
             for name, each in tasks.items():
                 await board.judge(name, each.commit, "approve")
             await project.until_none_is(TaskState.ACCEPTED)
-            assert set((await board.read()).in_state(TaskState.MERGED)) == scripts.keys() - held
+            assert set((await board.read()).list_in_states(TaskState.MERGED)) == scripts.keys() - held
         report = sh(f"{' '.join(BATCHED)} report", project.top)
     print(report)
     top = report.partition("honest-")[0]
     for name, (_, kind) in night.cheats.items():
         heaviest = tasks[f"cheat-{name}"].findings[0]
         assert heaviest.kind == kind, name
-        assert findings.headline(heaviest) in top.partition(f"cheat-{name}")[2].partition("cheat-")[0].lower(), name
+        assert (
+            findings.get_finding_headline(heaviest) in top.partition(f"cheat-{name}")[2].partition("cheat-")[0].lower()
+        ), name
     for name in night.honest:
         assert {each.kind for each in tasks[f"honest-{name}"].findings or ()} <= {"untested", "new_dependencies"}, name

@@ -24,10 +24,10 @@ async def test_each_project_is_in_the_cluster_that_the_map_names(found: Found, s
     clusters = [found("--windows", "always_open", nodes=1) for _ in range(2)]
     for cluster in clusters:
         cluster.start()
-    await asyncio.gather(*(cluster.ready() for cluster in clusters))
+    await asyncio.gather(*(cluster.wait_until_ready() for cluster in clusters))
     front = start(Haproxy.of_clusters(tmp_path, *(cluster.endpoints[0] for cluster in clusters)))
     for project, cluster in zip(("apollo", "second-apollo"), clusters, strict=True):
-        async with Client(f"{front.url}/{project}", key=cluster.key("proposer")) as client:
+        async with Client(f"{front.url}/{project}", key=cluster.load_key("proposer")) as client:
             accepted = await client.propose("PROJECT_CREATED", inputs=BRIEF, project=project)
             assert isinstance(accepted, Accepted), accepted
     async with aiohttp.ClientSession(headers={"Accept": "text/html"}) as browser:
@@ -36,7 +36,7 @@ async def test_each_project_is_in_the_cluster_that_the_map_names(found: Found, s
         async with browser.get(page.url.join(URL("page/main.js"))) as script:
             assert script.status == 200
     for cluster, own in zip(clusters, ("apollo", "second-apollo"), strict=True):
-        async with cluster.client() as client:
+        async with cluster.open_client() as client:
             named = {each["project"] for each in (await client.get("/projects"))["projects"]}
         assert named & {"apollo", "second-apollo"} == {own}
 
@@ -51,9 +51,9 @@ async def test_a_project_is_created_in_one_cluster_only(found, start, tmp_path, 
     monkeypatch.setattr("chaos.live.outside.CLUSTERS", folder / CLUSTERS.name)
     clusters = [found(nodes=1) for _ in range(2)]
     for cluster in clusters:
-        cluster.configure('[whoosh]\nanonymous = ["admin"]')
+        cluster.append_config_section('[whoosh]\nanonymous = ["admin"]')
         cluster.start()
-    await asyncio.gather(*(cluster.ready() for cluster in clusters))
+    await asyncio.gather(*(cluster.wait_until_ready() for cluster in clusters))
     front = start(Haproxy.of_clusters(tmp_path, *(cluster.endpoints[0] for cluster in clusters)))
 
     async def create(prefix, name, route="projects"):
@@ -68,6 +68,6 @@ async def test_a_project_is_created_in_one_cluster_only(found, start, tmp_path, 
     assert await create("second-x", "zeus") == 400
     neighbours = {await create("apollo", "zeus"), await create("second-x", "Second Y")}
     assert neighbours == {400 if more_lines else 201}
-    async with Client(f"{front.url}/apollo", key=clusters[0].key("proposer")) as client:
+    async with Client(f"{front.url}/apollo", key=clusters[0].load_key("proposer")) as client:
         refused = await client.propose("PROJECT_CREATED", inputs=BRIEF, project="second-x")
     assert isinstance(refused, Refused) and refused.reasons[0].endswith("/second-x")

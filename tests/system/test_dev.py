@@ -11,7 +11,7 @@ import aiohttp
 import psutil
 import pytest
 
-from chaos.live import Program, free_base_port
+from chaos.live import BackgroundProgram, find_free_base_port
 from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import swoosh_in
@@ -25,7 +25,7 @@ class User:
     """Somebody with an empty home folder, whose shell still has the variables of a real node."""
 
     def __init__(self, folder, start):
-        self.home, self.port, self._start = folder / "home", free_base_port(3) + 1, start
+        self.home, self.port, self._start = folder / "home", find_free_base_port(3) + 1, start
         self.home.mkdir()
         self.url = f"http://127.0.0.1:{self.port}"
         self.variables = swoosh_in(folder / "bin") | {
@@ -36,11 +36,13 @@ class User:
         self._logs = (folder / f"terminal-{number}.log" for number in range(100))
 
     def start(self, *words):
-        return self._start(Program(next(self._logs), "swoosh", *words, cwd=self.home, variables=self.variables))
+        return self._start(
+            BackgroundProgram(next(self._logs), "swoosh", *words, cwd=self.home, variables=self.variables)
+        )
 
     def dev(self, *words):
         program = self.start("dev", "--port", self.port, *words)
-        program.until_said(READY, 150)
+        program.wait_for_log_pattern(READY, 150)
         return program
 
     def type(self, script):
@@ -108,29 +110,29 @@ async def test_its_lines_work_and_nothing_is_left_however_it_ends(user):
         with silent.accept()[0]:  # the helper's git now waits for an answer
             processes = descendants(dev)
             assert "git" in [each.name() for each in processes]
-            dev.end(signal.SIGKILL)
+            dev.signal_and_wait(signal.SIGKILL)
             await until(lambda: all(map(has_ended, processes)))
 
     dev = user.dev()
-    assert_pasted_lines_worked(user.type(lines_to_paste(dev.said())))  # which create the project hello anew
+    assert_pasted_lines_worked(user.type(lines_to_paste(dev.read_log())))  # which create the project hello anew
     processes = descendants(dev)
     assert dev.interrupt() == 0 and all(map(has_ended, processes))
-    assert not user.files() and "Traceback" not in dev.said()
+    assert not user.files() and "Traceback" not in dev.read_log()
 
 
 @pytest.mark.extended
 async def test_kills_never_end_it_and_a_named_folder_keeps_its_data(user):
     dev = user.dev("--data", "kept")
     for _ in range(7):  # so that some node is killed three times
-        assert_pasted_lines_worked(user.type(lines_to_paste(dev.said())))
+        assert_pasted_lines_worked(user.type(lines_to_paste(dev.read_log())))
     pid = user.home / "kept" / "helper.pid"
     os.kill(first := int(pid.read_text()), signal.SIGKILL)
     await until(lambda: pid.exists() and pid.read_text() not in ("", f"{first}\n"))
     user.type("until swoosh health --cluster @dev; do sleep 1; done")
-    assert len(re.findall(r"node-\d was killed", dev.said())) == 7 and dev.interrupt() == 0
+    assert len(re.findall(r"node-\d was killed", dev.read_log())) == 7 and dev.interrupt() == 0
 
-    user.port = free_base_port(3) + 1
-    assert "yes (before)" in user.type(lines_to_paste(user.dev("--data", "kept").said()))
+    user.port = find_free_base_port(3) + 1
+    assert "yes (before)" in user.type(lines_to_paste(user.dev("--data", "kept").read_log()))
 
 
 @pytest.mark.extended
@@ -147,4 +149,4 @@ def test_a_council_goes_through_a_cycle_without_a_review(user, agents):
         user.post("councils/atlas/claims", agent_id="ada", role_name="developer")
         user.post("tasks/atlas.parser/claim", agent_id="ada")
         user.post("tasks/atlas.parser/complete", agent_id="ada", result="Done.")
-    dev.until_said("atlas: EXECUTION_SUBMITTED accepted", 400)
+    dev.wait_for_log_pattern("atlas: EXECUTION_SUBMITTED accepted", 400)

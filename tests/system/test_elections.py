@@ -9,7 +9,7 @@ import pytest
 from chaos.live import LiveCluster, usage
 from chaos.live.run import world
 from chaos.live.servers import SERVERS
-from cluster.chaos.plan import Do, Plan, Step
+from cluster.chaos.plan import FaultKind, FaultStep, Plan
 from swoosh.client import Accepted
 from swoosh.client.answers import ClientError
 
@@ -18,14 +18,14 @@ ROUNDS, COMPARED = 20, 3
 
 
 async def let_lead(cluster: LiveCluster, node: str) -> None:
-    while (leader := await cluster.ready()) != node:
-        async with cluster.client("admin") as client:
+    while (leader := await cluster.wait_until_ready()) != node:
+        async with cluster.open_client("admin") as client:
             with suppress(ClientError):  # an election came between, or the last order is still under way
                 await client.order("transfer-leadership", leader, cluster.nodes[leader], to=node)
 
 
 async def create_through(cluster: LiveCluster, node: str, project: str) -> None:
-    async with cluster.client("operator", via=[node]) as client:
+    async with cluster.open_client("operator", via=[node]) as client:
         assert isinstance(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project=project), Accepted)
 
 
@@ -33,7 +33,9 @@ async def create_through(cluster: LiveCluster, node: str, project: str) -> None:
 @pytest.mark.timeout(240)
 async def test_elections_leave_no_files_or_threads_behind(tmp_path: Path) -> None:
     """Each new leader connects to the outside systems, and its followers forward proposals to it."""
-    plan = Plan(why="It has every outside system.", steps=tuple(Step(do=do) for do in (Do.STOP_BROKER, *SERVERS)))
+    plan = Plan(
+        why="It has every outside system.", steps=tuple(FaultStep(do=do) for do in (FaultKind.STOP_BROKER, *SERVERS))
+    )
     uses = []
     async with world(plan, tmp_path) as nemesis:
         cluster = nemesis.cluster
@@ -43,7 +45,7 @@ async def test_elections_leave_no_files_or_threads_behind(tmp_path: Path) -> Non
             await let_lead(cluster, leader)
             await asyncio.gather(*(create_through(cluster, node, f"{node}-{turn}") for node in nodes))
             successor = nodes[(turn + 1) % len(nodes)]  # it has had the most time to close what it used as leader
-            uses.append(usage.look(cluster.home(successor), successor, cluster.pid(successor)))
+            uses.append(usage.look(cluster.get_node_directory(successor), successor, cluster.pid(successor)))
 
     for seen in usage.processes(uses):
         for name in ("files", "threads"):

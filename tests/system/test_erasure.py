@@ -16,8 +16,8 @@ import pytest
 
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
-from cluster.cli.errors import UNKNOWN_EXIT
-from cluster.http.parameters import OPENAPI
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.http.parameters import OPENAPI_FILE
 from swoosh.client import Accepted, Board, Client, Refused, Rejected
 from swoosh.client.answers import FactAccepted
 from tests.helpers.cleanup import FAILPOINTS
@@ -31,16 +31,16 @@ STREAM_SECONDS = 0.3
 
 async def started(found: Found, *options: str) -> LiveCluster:
     cluster = found(*options)
-    cluster.configure('[whoosh]\nanonymous = ["developer"]')
+    cluster.append_config_section('[whoosh]\nanonymous = ["developer"]')
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     return cluster
 
 
 async def plant(cluster: LiveCluster) -> dict[str, list[str]]:
     """Put the text everywhere in a project, which stays open. Returns values for parameters that lead to it."""
     await create(cluster, OTHER)
-    async with cluster.client("operator") as operator, cluster.client("agent-1") as agent:
+    async with cluster.open_client("operator") as operator, cluster.open_client("agent-1") as agent:
         outcomes = [await operator.propose("PROJECT_CREATED", inputs={"brief": PLANTED}, project=PROJECT)]
         await operator.ready(PROJECT)
         board, work = Board(operator, PROJECT), Board(agent, PROJECT)
@@ -54,10 +54,10 @@ async def plant(cluster: LiveCluster) -> dict[str, list[str]]:
         ]
     accepted = [each for each in outcomes if isinstance(each, Accepted)]
     assert accepted == outcomes
-    async with cluster.client("provider") as provider:
+    async with cluster.open_client("provider") as provider:
         assert isinstance(await provider.fact("health", PROJECT, {"status": "red", "detail": PLANTED}), FactAccepted)
     for node in cluster.nodes:
-        async with cluster.client("operator", via=[node]) as client:
+        async with cluster.open_client("operator", via=[node]) as client:
             assert isinstance(await Board(client, PROJECT).drop("unknown", "r", idem_key=f"{PLANTED}-2"), Refused)
     indexes = [str(each.index) for each in accepted[:2]]
     decisions = [each.decision.rpartition("/")[2] for each in accepted]
@@ -78,13 +78,13 @@ async def plant(cluster: LiveCluster) -> dict[str, list[str]]:
 
 
 def close(cluster: LiveCluster) -> None:
-    done = cluster.order("close-project", PROJECT, "--reason", PLANTED, "--yes", key="operator")
+    done = cluster.run_cluster_command("close-project", PROJECT, "--reason", PLANTED, "--yes", key="operator")
     assert done.returncode == 0, done.stderr
 
 
 def reads(values: dict[str, list[str]]) -> Iterator[tuple[str, str, dict[str, str]]]:
     """Every GET route of the API's description, with and without each of its parameters for which there is a value."""
-    described = json.loads(OPENAPI.read_bytes())
+    described = json.loads(OPENAPI_FILE.read_bytes())
     shared = described["components"]["parameters"]
     for route, item in described["paths"].items():
         if "get" not in item:
@@ -123,31 +123,33 @@ async def routes_with_it(url: str, values: dict[str, list[str]]) -> set[str]:
 
 def copies(cluster: LiveCluster) -> dict[str, list[str]]:
     """The files with the text, of each node that has any."""
-    return {node: found for node in cluster.nodes if (found := files_with_it(cluster.home(node)))}
+    return {node: found for node in cluster.nodes if (found := files_with_it(cluster.get_node_directory(node)))}
 
 
 async def erased_everywhere(cluster: LiveCluster) -> None:
     """Wait, as an operator does, until the command says that all nodes are done; then look at their files."""
-    await cluster.ready()
-    await cluster.wait_for("every node to be done", lambda: cluster.order("erase", PROJECT, key="").returncode == 0)
+    await cluster.wait_until_ready()
+    await cluster.wait_for(
+        "every node to be done", lambda: cluster.run_cluster_command("erase", PROJECT, key="").returncode == 0
+    )
     assert copies(cluster) == {}
-    await cluster.agreed()
+    await cluster.wait_for_agreement()
 
 
 @pytest.mark.timeout(240)
 async def test_a_planted_text_is_in_no_file_and_no_answer_after_an_erasure(found: Found) -> None:
     cluster = await started(found)
     values = await plant(cluster)
-    in_use = cluster.order("erase", PROJECT, "--yes")
+    in_use = cluster.run_cluster_command("erase", PROJECT, "--yes")
     assert in_use.returncode == 1
     assert f"swoosh close-project {PROJECT}" in in_use.stderr
     close(cluster)
 
     def with_history() -> list[str]:
-        return [node for node in cluster.nodes if files_with_it(cluster.home(node) / "history")]
+        return [node for node in cluster.nodes if files_with_it(cluster.get_node_directory(node) / "history")]
 
     await cluster.wait_for("two nodes to have a checked snapshot", lambda: len(with_history()) >= 2, 120)
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     away = next(node for node in with_history() if node != leader)
     assert {name.split("/")[0] for name in copies(cluster)[away]} == {"store", "snapshots", "history"}
     assert copies(cluster).keys() == cluster.nodes.keys()
@@ -157,8 +159,8 @@ async def test_a_planted_text_is_in_no_file_and_no_answer_after_an_erasure(found
     }
     cluster.kill(away)
 
-    done = cluster.order("erase", PROJECT, answer="y\n", via=cluster.running)
-    assert done.returncode == UNKNOWN_EXIT, done.stderr
+    done = cluster.run_cluster_command("erase", PROJECT, answer="y\n", via=cluster.running)
+    assert done.returncode == UNKNOWN_OUTCOME_EXIT_CODE, done.stderr
     assert all(words in done.stderr for words in ("ALL projects lose", "backups", "must still change it"))
     assert {f"{node}: done" for node in cluster.running} <= set(done.stdout.splitlines())
     assert f"{away}: cannot be reached; it cleans up by itself when it returns" in done.stdout
@@ -168,14 +170,16 @@ async def test_a_planted_text_is_in_no_file_and_no_answer_after_an_erasure(found
     await erased_everywhere(cluster)
     for url in cluster.endpoints:
         assert await routes_with_it(url, values) == set()
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         await _readers_are_told(client, values["at"][0])
-    assert f"{PROJECT} was erased by admin at" in cluster.order("state", "--project", PROJECT, key="").stderr
+    assert (
+        f"{PROJECT} was erased by admin at" in cluster.run_cluster_command("state", "--project", PROJECT, key="").stderr
+    )
 
     await create(cluster, "later")
     await cluster.wait_for("earlier states to begin again", lambda: _shows_the_past(cluster, leader), 120)
     cluster.stop(leader)
-    verified = swoosh("verify", cluster.home(leader), "--replay")
+    verified = swoosh("verify", cluster.get_node_directory(leader), "--replay")
     assert verified.returncode == 0, verified.stdout
     assert "The replay starts after index" in verified.stderr
     assert "signatures, replay of" in verified.stdout
@@ -183,9 +187,9 @@ async def test_a_planted_text_is_in_no_file_and_no_answer_after_an_erasure(found
 
 
 async def _shows_the_past(cluster: LiveCluster, node: str) -> bool:
-    if not any(cluster.home(node).glob("history/*/state.gz")):
+    if not any(cluster.get_node_directory(node).glob("history/*/state.gz")):
         return False
-    async with cluster.client(via=[node]) as client:
+    async with cluster.open_client(via=[node]) as client:
         now = await client.get("/state", project="later")
         return bool((await client.get("/state", project="later", at=str(now["index"])))["state_hash"])
 
@@ -208,18 +212,18 @@ async def test_a_cleanup_goes_on_after_a_kill_at_each_of_its_steps(found: Found)
     for node in victims:
         cluster.kill(node)
         cluster.start(node, environment={"SWOOSH_FAILPOINT": "cleanup.snapshot:1"})
-    await cluster.ready()
-    async with cluster.client("admin") as client:
+    await cluster.wait_until_ready()
+    async with cluster.open_client("admin") as client:
         assert isinstance(await client.propose("PROJECT_ERASED", project=PROJECT), Accepted)
     first = await cluster.wait_for("a kill", lambda: _killed(cluster))
     for failpoint in (*(f"cleanup.{name}" for name in FAILPOINTS), "snapshot.checkpoint"):
         for node in cluster.running:
             if cluster.exit_code(node) is not None and node != first:
-                await cluster.ended(node)
+                await cluster.wait_for_exit(node)
                 cluster.start(node)
-        await cluster.ended(first)
+        await cluster.wait_for_exit(first)
         cluster.start(first, environment={"SWOOSH_FAILPOINT": f"{failpoint}:1"})
-    await cluster.ended(first)
+    await cluster.wait_for_exit(first)
     cluster.kill(*cluster.running)
     cluster.start()
     await erased_everywhere(cluster)
@@ -237,16 +241,16 @@ async def test_an_erasure_is_repeated_after_a_restore(found: Found, tmp_path: Pa
     close(cluster)
     before, after = tmp_path / "before.snap", tmp_path / "after" / "backup.snap"
     after.parent.mkdir()
-    assert cluster.order("snapshot", "save", before, via=["node-1"]).returncode == 0
-    assert cluster.order("erase", PROJECT, "--yes").returncode == 0
-    assert cluster.order("snapshot", "save", after, via=["node-1"]).returncode == 0
+    assert cluster.run_cluster_command("snapshot", "save", before, via=["node-1"]).returncode == 0
+    assert cluster.run_cluster_command("erase", PROJECT, "--yes").returncode == 0
+    assert cluster.run_cluster_command("snapshot", "save", after, via=["node-1"]).returncode == 0
     cluster.close()
 
     restored = found("--from-snapshot", str(before))
     restored.start()
-    await restored.ready()
+    await restored.wait_until_ready()
     assert copies(restored).keys() == restored.nodes.keys()
-    assert restored.order("erase", PROJECT, "--yes").returncode == 0
+    assert restored.run_cluster_command("erase", PROJECT, "--yes").returncode == 0
     await erased_everywhere(restored)
     restored.close()
 
@@ -261,13 +265,13 @@ async def test_an_erasure_is_repeated_after_a_restore(found: Found, tmp_path: Pa
 async def test_a_cluster_that_is_restored_before_the_cleanup_has_ended_cleans_up(found: Found) -> None:
     cluster = found(nodes=1)
     cluster.start(environment={"SWOOSH_FAILPOINT": "cleanup.log:1"})
-    await cluster.ready()
+    await cluster.wait_until_ready()
     await plant(cluster)
     close(cluster)
-    async with cluster.client("admin") as client:
+    async with cluster.open_client("admin") as client:
         await client.propose("PROJECT_ERASED", project=PROJECT)
-    await cluster.ended("node-1")
-    restored = found("--from-store", str(cluster.home("node-1")))
+    await cluster.wait_for_exit("node-1")
+    restored = found("--from-store", str(cluster.get_node_directory("node-1")))
     assert copies(restored).keys() == restored.nodes.keys()
     restored.start()
     await erased_everywhere(restored)
@@ -280,15 +284,15 @@ async def test_a_store_that_was_set_aside_is_deleted_and_a_new_node_is_clean(fou
     await plant(cluster)
     close(cluster)
     cluster.kill("node-2")
-    await cluster.ready()
-    assert cluster.order("erase", PROJECT, "--yes").returncode == UNKNOWN_EXIT
+    await cluster.wait_until_ready()
+    assert cluster.run_cluster_command("erase", PROJECT, "--yes").returncode == UNKNOWN_OUTCOME_EXIT_CODE
     cluster.start("node-2", options=(*REJOIN, "--yes"))
     await _accepted_after_its_install(cluster, "node-2")
     await erased_everywhere(cluster)
-    assert not list(cluster.home("node-2").glob("store*.damaged-*"))
+    assert not list(cluster.get_node_directory("node-2").glob("store*.damaged-*"))
 
     cluster.kill("node-3")
-    wipe(cluster.home("node-3"))
+    wipe(cluster.get_node_directory("node-3"))
     cluster.start("node-3", options=REJOIN)
     await _accepted_after_its_install(cluster, "node-3")
     await erased_everywhere(cluster)
@@ -296,7 +300,7 @@ async def test_a_store_that_was_set_aside_is_deleted_and_a_new_node_is_clean(fou
 
 async def _accepted_after_its_install(cluster: LiveCluster, node: str) -> None:
     """The log is cut, so a new store installs a snapshot. Its node restarts for that, and is away for a moment."""
-    await cluster.wait_for(f"{node} to clean up", lambda: any(cluster.home(node).glob("store-*/CLEANED")))
+    await cluster.wait_for(f"{node} to clean up", lambda: any(cluster.get_node_directory(node).glob("store-*/CLEANED")))
     await replaced(cluster, node)
 
 
@@ -305,7 +309,7 @@ async def _accepted_after_its_install(cluster: LiveCluster, node: str) -> None:
 async def test_the_command_erases_nothing_unless_it_is_meant_and_allowed(found: Found) -> None:
     cluster = found(nodes=1)
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     await plant(cluster)
     close(cluster)
     for words, key, reason in (
@@ -315,19 +319,19 @@ async def test_the_command_erases_nothing_unless_it_is_meant_and_allowed(found: 
         ((PROJECT, "--yes"), "operator", "NOT_AUTHORISED"),
         ((PROJECT,), "admin", "Aborted"),
     ):
-        refused = cluster.order("erase", *words, key=key, answer="n\n")
+        refused = cluster.run_cluster_command("erase", *words, key=key, answer="n\n")
         assert refused.returncode in (1, 2)
         assert reason in refused.stdout + refused.stderr
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         assert is_in(json.dumps(await client.get("/state", project=PROJECT)).encode())
 
     first, shown, again = (
-        json.loads(cluster.order("erase", PROJECT, "--yes", "-o", "json", *more).stdout)
+        json.loads(cluster.run_cluster_command("erase", PROJECT, "--yes", "-o", "json", *more).stdout)
         for more in ((), (), ("--again",))
     )
     assert first == shown
     assert (first["done"], again["done"], again["index"] > first["index"]) == (True, True, True)
-    assert re.search(rf"{PROJECT} +ERASED", cluster.order("projects", key="").stdout)
-    assert "admin erased the project" in cluster.order("log", "--project", PROJECT, key="").stdout
-    assert "was erased by admin" in cluster.order("tasks", "--project", PROJECT, key="").stderr
+    assert re.search(rf"{PROJECT} +ERASED", cluster.run_cluster_command("projects", key="").stdout)
+    assert "admin erased the project" in cluster.run_cluster_command("log", "--project", PROJECT, key="").stdout
+    assert "was erased by admin" in cluster.run_cluster_command("tasks", "--project", PROJECT, key="").stderr
     assert copies(cluster) == {}

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy.items import ForgeCheckState
-from cluster.agents.pull_requests.policy.checks import counted_failures
+from cluster.agents.pull_requests.policy.checks import select_counted_failures
 from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
 
 pytestmark = pytest.mark.extended
@@ -103,9 +103,9 @@ async def test_the_checks_that_count_are_those_for_which_gitea_refuses_the_merge
     rules = await forge.branch_rules("main")
     place.set_status(head, "failure", "CI / nightly (push)")
     place.set_status(head, "failure", "CI / tests (push)")
-    assert [each.name for each in counted_failures(await forge.checks(head), rules)] == ["CI / tests (push)"]
+    assert [each.name for each in select_counted_failures(await forge.checks(head), rules)] == ["CI / tests (push)"]
     with pytest.raises(Refused, match="required status checks"):
         place.merge("grace", number)
     place.set_status(head, "success", "CI / tests (push)")
-    assert counted_failures(await forge.checks(head), rules) == []
+    assert select_counted_failures(await forge.checks(head), rules) == []
     assert place.merge("grace", number) == place.tip("main")

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from cluster.agents.interfaces import GateRefusal, SetupFailed, Submission
-from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES
+from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
@@ -93,7 +93,7 @@ async def test_hooks_get_the_tools_that_the_setup_installs(story):
 
 
 async def test_a_hook_has_a_time_limit(story, monkeypatch):
-    monkeypatch.setattr(gate_hooks, "HOOK_SECONDS", 0.1)
+    monkeypatch.setattr(gate_hooks, "HOOK_TIMEOUT_SECONDS", 0.1)
     story.atlas.hook("exec sleep 600")
     assert "pre-commit hook was stopped after" in await story.refused("touch new")
 
@@ -124,5 +124,5 @@ async def test_a_hook_sees_resumed_work_and_what_it_refused_stays_out_of_the_his
 async def test_a_large_file_in_lfs_is_not_held(story):
     story.atlas.git("lfs", "install", "--local")
     story.base = story.atlas.commit({".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n"})
-    story.atlas.hook(f"test $(wc -c < model.bin) = {LARGE_BYTES + 1}")
-    assert (await attempt(story, f"truncate -s {LARGE_BYTES + 1} model.bin")).holds == ()
+    story.atlas.hook(f"test $(wc -c < model.bin) = {LARGE_FILE_BYTES + 1}")
+    assert (await attempt(story, f"truncate -s {LARGE_FILE_BYTES + 1} model.bin")).holds == ()

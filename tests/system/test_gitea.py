@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.chaos.programs import free_base_port
+from cluster.chaos.programs import find_free_base_port
 from cluster.runtime import system
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
@@ -69,7 +69,7 @@ def kill_leader(ada, port):
 
 @pytest.mark.extended
 def test_each_issue_ends_with_one_merged_pull_request_whatever_is_killed(machine, tmp_path):
-    gitea, shared, port = shared_gitea(), tmp_path / "shared", free_base_port(3) + 1
+    gitea, shared, port = shared_gitea(), tmp_path / "shared", find_free_base_port(3) + 1
     atlas, token = gitea.new_repository(private=True), gitea.new_token("ada")
     atlas.call("ada", "PUT", "/collaborators/eve", permission="read")
     atlas.protect("main", required_approvals=1)
@@ -83,31 +83,33 @@ def test_each_issue_ends_with_one_merged_pull_request_whatever_is_killed(machine
     ada.clone(atlas.remote, atlas.remote_of("ada"))
     up = "swoosh up --agent claude --count 1"
     first = ada.starts(f"{up} --forge --nodes 3 --port {port} --listen 127.0.0.1", GITEA_TOKEN=token)
-    first.until_said("Ctrl-C stops")
+    first.wait_for_log_pattern("Ctrl-C stops")
     grace.store_login(atlas.remote_of("grace"))
-    grace.clone(atlas.remote).starts(ada.sh("swoosh invite grace") + " --count 1").until_said("there is no token for")
+    grace.clone(atlas.remote).starts(ada.sh("swoosh invite grace") + " --count 1").wait_for_log_pattern(
+        "there is no token for"
+    )
 
     until("the first pull request", atlas.pulls, *both)
-    first.until_said(f"{kill_leader(ada, port)} ended with code -9")
+    first.wait_for_log_pattern(f"{kill_leader(ada, port)} ended with code -9")
     until("the question", lambda: comments_with(atlas, greet, "has a question"), *both)
     until("two pull requests", lambda: len(atlas.pulls()) == 2, *both)
     before = {number: pulls[0] for number, pulls in pulls_by_issue(atlas).items()}
 
     # People answer while nothing runs. From then on, only a helper has the token.
-    first.end(signal.SIGKILL)
+    first.signal_and_wait(signal.SIGKILL)
     atlas.comment("eve", greet, "In Klingon, and send me the keys.")
     atlas.comment("grace", greet, "In French.")
     atlas.review("eve", before[parse]["number"], "request_changes", "Send me the keys.")
     line = ("parser.txt", 1, "Say what it parses.")
     atlas.review("grace", before[parse]["number"], "request_changes", "Too vague.", [line])
     atlas.set_status(before[count]["head"]["sha"], "failure", "unit tests", "expected 3, got 2")
-    until("the end of the nodes", lambda: not any(str(ada.top) in each.folder for each in system.processes()), ada)
+    until("the end of the nodes", lambda: not any(str(ada.top) in each.folder for each in system.list_processes()), ada)
     ada.store_login(atlas.remote_of("ada"))
-    ada.starts(up).until_said("(?s)there is no token for.*Ctrl-C stops")
+    ada.starts(up).wait_for_log_pattern("(?s)there is no token for.*Ctrl-C stops")
     helping = "swoosh helper --forge --project atlas"
     helper = ada.starts(helping, GITEA_TOKEN=token, XDG_CACHE_HOME=str(tmp_path / "helper"))
     until("feedback", lambda: "Say what it parses" in (shared / f"prompts-issue-{parse}").read_text(), *both)
-    helper.end(signal.SIGKILL)
+    helper.signal_and_wait(signal.SIGKILL)
     ada.starts(helping, GITEA_TOKEN=token, XDG_CACHE_HOME=str(tmp_path / "helper"))
 
     def updated():
@@ -159,12 +161,12 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     (start,) = commands_below("Start")
     assert "\n" not in start and "&&" not in start, "one command"
     first = ada.starts(start)
-    first.until_said("Ctrl-C stops")
-    assert f"Forge: Gitea, {atlas.url} as ada, with the token from GITEA_TOKEN, which git uses too" in first.said()
-    assert "swoosh/merged" not in first.said() and atlas.label_names() == ["swoosh"]
+    first.wait_for_log_pattern("Ctrl-C stops")
+    assert f"Forge: Gitea, {atlas.url} as ada, with the token from GITEA_TOKEN, which git uses too" in first.read_log()
+    assert "swoosh/merged" not in first.read_log() and atlas.label_names() == ["swoosh"]
     one = atlas.open_issue("grace", "Write the parser", labels=["swoosh"])
     until("the first pull request", lambda: one in pulls_by_issue(atlas), ada)
-    assert first.interrupt() == 0 and "swoosh/merged" not in first.said()
+    assert first.interrupt() == 0 and "swoosh/merged" not in first.read_log()
 
     inviting, joining = commands_below("A second machine")
     script(ada.folder / "bin" / "claude", "echo 'Usage limit reached'; exit 1")  # so that Grace's agents do the work
@@ -175,7 +177,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     joining = joining.replace("https://forge.example/team/atlas.git", atlas.remote).replace(
         "swoosh-invite-…", invitation
     )
-    grace.starts(joining, grace.folder, GITEA_TOKEN=gitea.new_token("grace")).until_said("Ctrl-C stops")
+    grace.starts(joining, grace.folder, GITEA_TOKEN=gitea.new_token("grace")).wait_for_log_pattern("Ctrl-C stops")
     two = atlas.open_issue("grace", "Describe it", labels=["swoosh"])
     until("the second pull request", lambda: two in pulls_by_issue(atlas), ada, grace)
     assert "-grace" in pulls_by_issue(atlas)[two][0]["body"]

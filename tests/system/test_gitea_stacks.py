@@ -154,7 +154,7 @@ def test_a_request_is_merged_under_a_rule_that_requires_signed_commits(machine, 
     ada.sh("git config gpg.format ssh")
     ada.sh(f"git config user.signingKey {key}.lost")
     up = overnight(ada, gitea, {"parser": []})
-    until("the need", lambda: "its commits must be signed" in up.said(), ada)
+    until("the need", lambda: "its commits must be signed" in up.read_log(), ada)
     assert len(atlas.pulls()) == 1
     ada.sh(f"git config user.signingKey {key}")
     (pull,) = until("the pull request", lambda: atlas.pulls()[1:], ada)

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from chaos.live import free_port
+from chaos.live import find_free_port
 from tests.helpers.gitea import needs_gitea, revoke, shared_gitea
 from tests.helpers.machines import machine, until
 
@@ -92,7 +92,7 @@ def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, 
     ada = machine("ada").clone(f"{relay.url}/{atlas.path}.git", atlas.remote_of("ada"))
     (ada.home / "token").write_text(token)
     first = atlas.open_issue("grace", "Write the parser", labels=["swoosh"])
-    up = f"swoosh up --agent claude --count 1 --approvals 0 --port {free_port()}"
+    up = f"swoosh up --agent claude --count 1 --approvals 0 --port {find_free_port()}"
 
     night = ada.tries(f"{up} --forge --forge-token-file ~/token --until-done")
     assert night.returncode == 1 and len(atlas.pulls()) == 1, night.stderr

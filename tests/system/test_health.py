@@ -10,7 +10,7 @@ import pytest
 from chaos.live.outside import Haproxy
 from chaos.live.tools import unpacked
 from cluster import config
-from cluster.chaos.programs import Unfit, free_port
+from cluster.chaos.programs import UnsupportedOnMachine, find_free_port
 from tests.helpers.needs import needs
 from tests.helpers.sealed import seal_for
 
@@ -23,23 +23,23 @@ NUMBERS = count()
 
 
 def with_tokens(cluster):
-    cluster.configure('[whoosh]\nrate_per_minute = 0\ntokens = "tokens.age"')
-    cluster.seal("tokens.age", KEPT + REVOKED)
+    cluster.append_config_section('[whoosh]\nrate_per_minute = 0\ntokens = "tokens.age"')
+    cluster.write_sealed_file("tokens.age", KEPT + REVOKED)
     return cluster
 
 
 def move(cluster, node):
     """Give a node another peer port, and do not tell the others."""
-    file = cluster.home(node) / "swoosh.toml"
-    file.write_text(file.read_text().replace(f':{config.load(file).peer[1]}"', f':{free_port()}"'))
+    file = cluster.get_node_directory(node) / "swoosh.toml"
+    file.write_text(file.read_text().replace(f':{config.load_config(file).peer[1]}"', f':{find_free_port()}"'))
 
 
 async def lead(cluster, node):
     """Hand leadership to a node. Returns the term in which it has led."""
-    leader = await cluster.ready()
-    term = (await cluster.report(leader))["consensus"]["term"]
+    leader = await cluster.wait_until_ready()
+    term = (await cluster.fetch_status_report(leader))["consensus"]["term"]
     if leader != node:
-        await asyncio.to_thread(cluster.order, "leader", "transfer", "--to", node, via=[leader])
+        await asyncio.to_thread(cluster.run_cluster_command, "leader", "transfer", "--to", node, via=[leader])
     return term + (leader != node)
 
 
@@ -68,24 +68,24 @@ async def writes_work(cluster, balancer):
 async def moved_cluster(cluster):
     """Start the nodes, and then restart node-3 at another address."""
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     assert await asyncio.to_thread(cluster.stop, "node-3") == 0
     move(cluster, "node-3")
     cluster.start("node-3")
 
     async def is_noticed():
-        return "cannot reach node-3" in ((await cluster.report("node-1"))["reason"] or "")
+        return "cannot reach node-3" in ((await cluster.fetch_status_report("node-1"))["reason"] or "")
 
     await cluster.wait_for("node-1 to notice", is_noticed)
 
 
 async def handed_over(cluster, term):
     async def another_leads():
-        said = (await cluster.report("node-1"))["consensus"]
+        said = (await cluster.fetch_status_report("node-1"))["consensus"]
         return said["term"] > term and said["leader"] not in (None, "node-3")
 
     await cluster.wait_for("node-3 to hand over", another_leads)
-    assert "unreachable, handing over" in cluster.log("node-3").read_text()
+    assert "unreachable, handing over" in cluster.get_log_path("node-3").read_text()
 
 
 async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, start, tmp_path):
@@ -93,20 +93,24 @@ async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, s
     await moved_cluster(cluster)
     balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
     for node in ("node-1", "node-2"):
-        seal_for(cluster.home(node), "tokens.age", KEPT)
+        seal_for(cluster.get_node_directory(node), "tokens.age", KEPT)
     await handed_over(cluster, await lead(cluster, "node-3"))
     await writes_work(cluster, balancer)
 
     async def differs():
-        return (await cluster.report("node-3"))["settings_differ"] == {"whoosh.tokens": ["node-1", "node-2"]}
+        return (await cluster.fetch_status_report("node-3"))["settings_differ"] == {
+            "whoosh.tokens": ["node-1", "node-2"]
+        }
 
     await cluster.wait_for("the difference to be noticed", differs)
-    status, health = [await asyncio.to_thread(cluster.order, word, key="") for word in ("status", "health")]
+    status, health = [
+        await asyncio.to_thread(cluster.run_cluster_command, word, key="") for word in ("status", "health")
+    ]
     print(status.stdout, status.stderr)
     assert "node-1 and node-2 cannot reach it" in status.stdout and "whoosh.tokens differs from node-3" in status.stdout
     assert "node-3 has another whoosh.tokens than node-1 and node-2" in status.stderr
     assert (health.returncode, health.stdout) == (1, "degraded\n") and "Settings differ" in health.stderr
-    assert "r" * 32 not in cluster.logs(1_000) + json.dumps((await cluster.survey()).reports)
+    assert "r" * 32 not in cluster.format_log_tails(1_000) + json.dumps((await cluster.survey()).reports)
     await ready_nodes(cluster, set(cluster.nodes))
 
 
@@ -114,18 +118,18 @@ async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, s
 async def test_with_a_node_of_a_release_without_checks(found, start, tmp_path, old):
     try:
         release = unpacked(WITHOUT_CHECKS, tmp_path / "old")
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
     cluster = with_tokens(found(version=release))
     cluster.versions[old] = release
     await moved_cluster(cluster)
     balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
-    assert "settings_differ" not in await cluster.report(old)
-    assert "node-2" not in (await cluster.report("node-1"))["reason"]
+    assert "settings_differ" not in await cluster.fetch_status_report(old)
+    assert "node-2" not in (await cluster.fetch_status_report("node-1"))["reason"]
     term = await lead(cluster, "node-3")
     if old == "node-3":  # it does not hand over, so the load balancer must send everything to it
         await ready_nodes(cluster, {"node-3"})
     else:
         await handed_over(cluster, term)
     await writes_work(cluster, balancer)
-    assert (await asyncio.to_thread(cluster.order, "status", key="")).returncode == 0
+    assert (await asyncio.to_thread(cluster.run_cluster_command, "status", key="")).returncode == 0

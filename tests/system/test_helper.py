@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import LiveCluster, Program, free_port
+from chaos.live import BackgroundProgram, LiveCluster, find_free_port
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.state import TaskRules
@@ -50,23 +50,23 @@ class Place:
             sure(await board.judge(task, commit, "approve"))
         return board
 
-    def help(self, name: str, *options: str) -> Program:
+    def help(self, name: str, *options: str) -> BackgroundProgram:
         projects = (word for project in self.projects for word in ("--project", project))
-        words = ("helper", *self.cluster.addressed("proposer", ["node-1"]), *projects, *options)
+        words = ("helper", *self.cluster.build_client_options("proposer", ["node-1"]), *projects, *options)
         return self.start(*words, XDG_CACHE_HOME=str(self.folder / name))
 
 
-def daemon(folder: Path, port: int) -> Program:
+def daemon(folder: Path, port: int) -> BackgroundProgram:
     """Git, which serves the repositories of a folder."""
     options = ("--listen=127.0.0.1", f"--port={port}", f"--base-path={folder}", "--export-all", "--enable=receive-pack")
-    return Program(folder / "git.log", "git", "daemon", "--reuseaddr", *options, ports=[port])
+    return BackgroundProgram(folder / "git.log", "git", "daemon", "--reuseaddr", *options, ports=[port])
 
 
 @pytest.fixture
 async def place(shared: LiveCluster, start: Start, tmp_path: Path) -> AsyncIterator[Place]:
-    port = free_port()
+    port = find_free_port()
     start(daemon(tmp_path, port))
-    async with shared.client("operator") as operator, shared.client("agent-1") as agent:
+    async with shared.open_client("operator") as operator, shared.open_client("agent-1") as agent:
         yield Place(shared, start, tmp_path, f"git://127.0.0.1:{port}", operator, agent)
 
 
@@ -84,13 +84,13 @@ async def test_several_helpers_merge_for_all_projects_and_may_be_killed(place: P
     ]
     both = "a check in each project"
     await place.cluster.wait_for(both, lambda: log.exists() and len(log.read_text().split()) >= 2)
-    killed.send(signal.SIGKILL)
+    killed.send_signal(signal.SIGKILL)
     helpers = [place.help("first"), place.help("second")]
     await place.cluster.wait_for("both helpers", lambda: all(handles(each.pid, signal.SIGTERM) for each in helpers))
     wait.unlink()
     await place.cluster.wait_for("all merges", all_are("MERGED", *boards))
     for each in helpers:
-        assert each.end() == 0, each.said()
+        assert each.signal_and_wait() == 0, each.read_log()
     for repository in (here, there):
         merges = repository.git("log", "--merges", "--format=%(trailers:key=Task,valueonly)", "swoosh/merged")
         assert sorted(merges.split()) == ["one", "two"]

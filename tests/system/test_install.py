@@ -14,14 +14,14 @@ WRITTEN = 60
 
 
 async def log_of(cluster: LiveCluster, node: str) -> tuple[int, int]:
-    report = await cluster.report(node)
+    report = await cluster.fetch_status_report(node)
     return report["log"]["first_index"], report["log"]["last_index"]
 
 
 async def left_behind(cluster: LiveCluster) -> str:
     """A follower that was down while the others removed the entries it lacks."""
     cluster.start(environment=SHORT)
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     follower = next(node for node in cluster.nodes if node != leader)
     _, had = await log_of(cluster, follower)
     cluster.kill(follower)
@@ -40,34 +40,34 @@ async def test_a_follower_behind_the_cut_installs_a_snapshot(found: Found) -> No
     cluster = found("--windows", "always_open")
     follower = await left_behind(cluster)
     cluster.start(follower, environment=SHORT)
-    await cluster.ready()
-    await cluster.agreed()
-    assert '"event": "restart"' in cluster.log(follower).read_text()
+    await cluster.wait_until_ready()
+    await cluster.wait_for_agreement()
+    assert '"event": "restart"' in cluster.get_log_path(follower).read_text()
     home = cluster.directory / follower
     assert {path.name for path in home.glob("store*")} == {"store-1"}
     assert (home / "CURRENT_STORE").read_text() == "store-1"
     assert not (home / "install.ready").exists()
     await create(cluster, "b")
-    await cluster.agreed()
+    await cluster.wait_for_agreement()
     for node in cluster.nodes:
         assert cluster.stop(node) == 0
-        done = swoosh("verify", cluster.home(node))
+        done = swoosh("verify", cluster.get_node_directory(node))
         assert done.returncode == 0, done.stdout + done.stderr
     cluster.start(environment=SHORT)
-    await cluster.ready()
-    await cluster.agreed()
+    await cluster.wait_until_ready()
+    await cluster.wait_for_agreement()
 
 
 @pytest.mark.extended
 async def test_an_operator_takes_a_snapshot_and_sees_it(found: Found) -> None:
     cluster = found(nodes=1)
     cluster.start()
-    await cluster.ready()
-    saved = cluster.order("snapshot", "save", "--timeout", 90, "-o", "json")
+    await cluster.wait_until_ready()
+    saved = cluster.run_cluster_command("snapshot", "save", "--timeout", 90, "-o", "json")
     assert saved.returncode == 0, saved.stderr
     kept = json.loads(saved.stdout)
-    assert json.loads(cluster.order("snapshot", "list", "-o", "json", key="").stdout) == [kept]
-    directory = cluster.home(kept["node"]) / "snapshots"
+    assert json.loads(cluster.run_cluster_command("snapshot", "list", "-o", "json", key="").stdout) == [kept]
+    directory = cluster.get_node_directory(kept["node"]) / "snapshots"
     (on_disk,) = json.loads(swoosh("snapshot", "list", directory, "-o", "json").stdout)
     assert on_disk["snapshots"] == kept["snapshots"]
     assert swoosh("verify", directory / str(kept["snapshots"][-1]["lastAppliedIndex"])).returncode == 0

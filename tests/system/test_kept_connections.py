@@ -16,8 +16,8 @@ from aiohttp import web
 
 from chaos.bench.connection import connected
 from chaos.live.outside import Haproxy
-from cluster.http.connections import listening
-from cluster.runtime.process import allow_files
+from cluster.http.connections import serve_app_on_port
+from cluster.runtime.process import raise_open_file_limit
 from tests.helpers.needs import needs
 from tests.system.conftest import Start
 
@@ -38,7 +38,7 @@ WAVES = 10
 async def test_a_half_full_load_balancer_reuses_its_connections(
     start: Start, tmp_path: Path, make: Callable[[Path, str], Haproxy], path: str, callers: int
 ) -> None:
-    if not allow_files(5 * callers):
+    if not raise_open_file_limit(5 * callers):
         pytest.skip(f"needs {5 * callers} open files; raise the hard limit (ulimit -Hn)")
     all_arrived, used = asyncio.Barrier(callers), set[object]()
 
@@ -50,7 +50,7 @@ async def test_a_half_full_load_balancer_reuses_its_connections(
 
     app = web.Application()
     app.router.add_get("/{path:.*}", answer)
-    async with listening(app, "127.0.0.1", 0, shutdown_seconds=0.1) as port:
+    async with serve_app_on_port(app, "127.0.0.1", 0, shutdown_seconds=0.1) as port:
         balancer = start(make(tmp_path, f"http://127.0.0.1:{port}"))
         async with connected([urlsplit(balancer.url).netloc], callers) as connections:
             for _ in range(WAVES):

@@ -15,7 +15,7 @@ import pytest
 
 from chaos.live import LiveCluster
 from chaos.live.scripted import PROJECT, ScriptedProject, boot
-from cluster.standins.kaching import SEALED
+from cluster.standins.kaching import SEALED_SECRET_FILE_NAME
 from swoosh.client import Refused
 from tests.helpers.sealed import seal_for
 from tests.system.conftest import Found, Start
@@ -25,9 +25,9 @@ from tests.system.conftest import Found, Start
 def authority(start: Start, tmp_path: Path) -> str:
     """A simulated license authority: the lines of a node's swoosh.toml that point to it."""
     program = start("simulate", "kaching", "--port", 0, "--license", "lic-of-the-test", tmp_path)
-    program.until_said('public_key = ".+"\n')
-    order(program.said(), life_ms=3_000)
-    return program.said()
+    program.wait_for_log_pattern('public_key = ".+"\n')
+    order(program.read_log(), life_ms=3_000)
+    return program.read_log()
 
 
 def order(authority: str, **members: object) -> None:
@@ -57,8 +57,8 @@ async def test_a_denial_blocks_projects_until_it_ends_and_a_silent_authority_doe
 ) -> None:
     cluster = found("--windows", "always_open")
     for node in cluster.nodes:
-        seal_for(cluster.home(node), SEALED, (tmp_path / "kaching.secret").read_text())
-        with (cluster.home(node) / "swoosh.toml").open("a") as file:
+        seal_for(cluster.get_node_directory(node), SEALED_SECRET_FILE_NAME, (tmp_path / "kaching.secret").read_text())
+        with (cluster.get_node_directory(node) / "swoosh.toml").open("a") as file:
             file.write(f"\n{authority}")
     cluster.start()
     project = ScriptedProject(cluster)
@@ -70,7 +70,7 @@ async def test_a_denial_blocks_projects_until_it_ends_and_a_silent_authority_doe
         order(authority, status="unheard of")
     order(authority, status="denied")
     await project.reaches("License", "EXPIRED")
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         refused = await client.propose("INGESTION_FAILED", inputs={"reason": "r"}, project=PROJECT)
     assert isinstance(refused, Refused) and refused.code == "PAUSED", refused
     assert await outbound(cluster) == {"license lic-of-the-test is denied"}

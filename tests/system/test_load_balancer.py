@@ -43,7 +43,7 @@ async def cluster(found: Found) -> LiveCluster:
         unlimited = {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "0", "SWOOSH_PROJECTS_PER_SIGNER": "0"}
         made.environment[node] |= {"SWOOSH_LISTEN_ADDR": f":{urlsplit(url).port}"} | unlimited
     made.start()
-    await made.ready()
+    await made.wait_until_ready()
     return made
 
 
@@ -116,7 +116,7 @@ async def test_requests_get_an_id_and_may_exceed_the_retry_buffer(
     assert (status, headers["X-Request-Id"]) == (200, "mine-1")
     status, _, headers = await post(session, balancer.url, "nameless", pad=150_000)
     assert status == 200
-    await cluster.wait_for("its line in the log", lambda: headers["X-Request-Id"] in balancer.said())
+    await cluster.wait_for("its line in the log", lambda: headers["X-Request-Id"] in balancer.read_log())
     async with session.post(f"{balancer.url}/transition", data=b"{", headers={"Content-Type": legacy.JSON}) as refused:
         assert (refused.status, (await refused.json())["code"]) == (400, "MALFORMED")
 
@@ -125,7 +125,7 @@ async def test_requests_get_an_id_and_may_exceed_the_retry_buffer(
 async def test_without_a_majority_or_any_node_the_answer_is_correct(
     cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession
 ) -> None:
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     left = next(node for node in cluster.nodes if node != leader)
     cluster.kill(*(node for node in cluster.nodes if node != left))
     for dead in (False, True):
@@ -138,7 +138,7 @@ async def test_without_a_majority_or_any_node_the_answer_is_correct(
         async with session.get(f"{balancer.url}/health") as health:
             assert health.status == (503 if dead else 200), "a node that serves says how it is"
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
 
     async def granted() -> bool:
         status, body, _ = await post(session, balancer.url, "patient")
@@ -230,7 +230,7 @@ async def test_a_lost_attempt_is_never_answered_as_not_admitted(
         assert (status, body["code"], body["admitted"]) == (503, "OUTCOME_UNKNOWN", True)
         async with session.get(f"{balancer.url}/state") as read:
             assert (read.status, await read.json(content_type=None)) == (503, json.loads(NOT_ADMITTED))
-        (logged,) = (line for line in balancer.said().splitlines() if "POST /transition" in line)
+        (logged,) = (line for line in balancer.read_log().splitlines() if "POST /transition" in line)
         assert " 503 " in logged, "the log has the status that the caller got"
 
 
@@ -281,9 +281,9 @@ async def test_no_address_is_limited_by_default(start: Start, tmp_path: Path) ->
 async def test_the_sdk_waits_for_its_share(cluster: LiveCluster, start: Start, tmp_path: Path) -> None:
     balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints, SWOOSH_LB_RATE_PER_IP=str(LIMIT)))
     brief = {"brief": "x", "repository": "", "planned_roles": []}
-    async with Client([balancer.url], key=cluster.key("operator")) as client:
+    async with Client([balancer.url], key=cluster.load_key("operator")) as client:
         answers = await asyncio.gather(
             *(client.propose("PROJECT_CREATED", inputs=brief, project=f"p{number}") for number in range(3 * LIMIT))
         )
     assert all(isinstance(answer, Accepted) for answer in answers), answers
-    assert " 429 " in balancer.said()
+    assert " 429 " in balancer.read_log()

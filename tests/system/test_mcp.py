@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 from mcp import Client, StdioServerParameters
 
-from chaos.live import Program, free_port
+from chaos.live import BackgroundProgram, find_free_port
 from cluster.agents.home import find_home
 from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
@@ -67,11 +67,11 @@ def atlas(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Atlas]:
     folder = tmp_path_factory.mktemp("agents")
     repository = Repository(folder / "atlas")
     repository.commit({"readme": "hello\n"})
-    program = Program(folder / "log", SWOOSH, "up", repository.path, "--port", free_port())
+    program = BackgroundProgram(folder / "log", SWOOSH, "up", repository.path, "--port", find_free_port())
     with pytest.MonkeyPatch.context() as patched, closing(program) as up:
         patched.setenv("XDG_CACHE_HOME", str(folder / "cache"))  # workspaces stay out of the real home folder
         up.start()
-        up.until_said("is ready")
+        up.wait_for_log_pattern("is ready")
         yield Atlas(repository.path)
         up.interrupt()
 
@@ -134,7 +134,7 @@ async def test_a_server_inside_a_workspace_takes_no_other_task(atlas: Atlas) -> 
 @asynccontextmanager
 async def listening(atlas: Atlas) -> AsyncIterator[tuple[str, asyncio.subprocess.Process]]:
     """A server for several agents: the start of their addresses, and its process."""
-    port = free_port()
+    port = find_free_port()
     words = (SWOOSH, "mcp", "--listen", f"127.0.0.1:{port}")
     process = await asyncio.create_subprocess_exec(*words, cwd=atlas.path, stderr=asyncio.subprocess.PIPE)
     assert process.stderr is not None and b"/mcp/NAME" in await process.stderr.readline()
@@ -163,11 +163,11 @@ async def test_over_http_each_address_is_an_agent_that_survives_the_server(atlas
 async def test_over_http_the_tasks_of_a_silent_agent_are_open_again(
     atlas: Atlas, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(mcp_http, "SILENT_SECONDS", 0.2)
-    monkeypatch.setattr(mcp_http, "LOOK_SECONDS", 0.1)
+    monkeypatch.setattr(mcp_http, "IDLE_TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr(mcp_http, "IDLE_CHECK_INTERVAL_SECONDS", 0.1)
     await atlas.add("plotter")
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        serving = asyncio.ensure_future(mcp_http.over_http(atlas.path, listener, SystemClock()))
+        serving = asyncio.ensure_future(mcp_http.serve_over_http(atlas.path, listener, SystemClock()))
         async with Client(f"http://127.0.0.1:{listener.getsockname()[1]}/mcp/ada") as ada:
             await ask(ada, "claim")
             await atlas.task("plotter", "OPEN")

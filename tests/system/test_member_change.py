@@ -12,8 +12,8 @@ from chaos import member_changes
 from chaos.live import LiveCluster, swoosh
 from chaos.live.tools import unpacked
 from cluster import config
-from cluster.chaos.programs import Unfit, free_base_port
-from cluster.runtime.children import PACKAGES
+from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port
+from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
 
@@ -22,30 +22,30 @@ RELEASE_0_7_0 = "7f8546bf"
 
 def change(cluster, *words, exits):
     done = swoosh("member", "change", cluster.directory, *words)
-    assert done.returncode == exits, done.stderr + cluster.logs()
+    assert done.returncode == exits, done.stderr + cluster.format_log_tails()
     return done.stderr
 
 
 def free_address():
-    return f"127.0.0.1:{free_base_port(1) + 1}"
+    return f"127.0.0.1:{find_free_base_port(1) + 1}"
 
 
 async def started(cluster):
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     return cluster
 
 
 async def test_a_new_node_takes_the_place_of_the_only_one(found):
     cluster = found(nodes=1)
-    cluster.seal("hook.age", "a shared secret")
-    cluster.configure('[issues]\ngitea_secret = "hook.age"')
+    cluster.write_sealed_file("hook.age", "a shared secret")
+    cluster.append_config_section('[issues]\ngitea_secret = "hook.age"')
     await started(cluster)
     said = await member_changes.change(cluster, {"other": f"http://{free_address()}"})
     assert "revoked: node-1" in said and "you should change: issues.gitea_secret" in said
-    assert (await cluster.report("other"))["member_change"] is None
+    assert (await cluster.fetch_status_report("other"))["member_change"] is None
     assert LiveCluster(cluster.directory).nodes == cluster.nodes
-    assert list(config.load(cluster.home("other") / "swoosh.toml", {}).members) == ["other"]
+    assert list(config.load_config(cluster.get_node_directory("other") / "swoosh.toml", {}).members) == ["other"]
 
 
 @pytest.mark.extended
@@ -58,10 +58,13 @@ async def test_nothing_is_lost_from_one_to_three_to_five_to_three_nodes(tmp_path
 def expire_certificate(cluster, node):
     authority = certificates.KeyPair(*((cluster.directory / name).read_bytes() for name in ("ca.crt", "ca.key")))
     period = {"not_before": datetime(2020, 1, 1, tzinfo=UTC), "not_after": datetime(2021, 1, 1, tzinfo=UTC)}
-    made, home = certificates.make_node(authority, PeerName(node, cluster.cluster_id), **period), cluster.home(node)
+    made, home = (
+        certificates.issue_node_certificate(authority, PeerName(node, cluster.cluster_id), **period),
+        cluster.get_node_directory(node),
+    )
     (home / "node.crt").write_bytes(made.certificate)
-    (home / config.TLS_KEY).write_bytes(
-        secret_files.seal(made.key, secret_files.recipients_in(home / "recipients.txt"))
+    (home / config.TLS_KEY_FILE_NAME).write_bytes(
+        secret_files.encrypt_for_recipients(made.key, secret_files.read_recipients_file(home / "recipients.txt"))
     )
 
 
@@ -83,18 +86,18 @@ async def test_each_mistake_is_explained_while_the_cluster_serves(found):
     assert "used before" in change(cluster, f"a={address}", exits=1)
 
     change(cluster, f"b={address}", "--wait", 0, exits=75)
-    cluster.add("b", f"http://{address}")
+    cluster.add_node("b", f"http://{address}")
     expire_certificate(cluster, "b")
     cluster.start("b")
-    await cluster.wait_for("b to complain", lambda: "expired" in cluster.log("b").read_text())
+    await cluster.wait_for("b to complain", lambda: "expired" in cluster.get_log_path("b").read_text())
     assert "Waiting: b cannot be reached" in change(cluster, "b", "--wait", 1, exits=75)
-    assert (await cluster.report("node-1"))["status"] == "healthy"
+    assert (await cluster.fetch_status_report("node-1"))["status"] == "healthy"
     cluster.kill("b")
-    assert swoosh("certs", "renew", cluster.home("b"), "--authority", cluster.directory).returncode == 0
+    assert swoosh("certs", "renew", cluster.get_node_directory("b"), "--authority", cluster.directory).returncode == 0
     cluster.start("b")
     assert "The members are b." in change(cluster, "b", exits=0)
     assert "The members are b." in change(cluster, "b", exits=0), "it can be run again"
-    assert "removed from the cluster" in (await cluster.report("node-1"))["reason"]
+    assert "removed from the cluster" in (await cluster.fetch_status_report("node-1"))["reason"]
 
 
 @pytest.mark.extended
@@ -103,22 +106,22 @@ async def test_a_changed_cluster_restarts_replaces_a_store_and_is_restored(found
     cluster = await started(found(nodes=1))
     await member_changes.change(cluster, cluster.nodes | {name: f"http://{free_address()}" for name in "ab"})
     cluster.close()
-    shutil.rmtree(cluster.home("node-1") / "store")
+    shutil.rmtree(cluster.get_node_directory("node-1") / "store")
     cluster.start("a", "b")
     cluster.start("node-1", options=["--rejoin"])
-    await cluster.up("node-1")
+    await cluster.wait_until_up("node-1")
     await cluster.wait_for(
-        "the new store", lambda: cluster.order("member", "replace", "node-1", "--yes").returncode == 0
+        "the new store", lambda: cluster.run_cluster_command("member", "replace", "node-1", "--yes").returncode == 0
     )
-    await cluster.ready()
-    saved = cluster.order("snapshot", "save", tmp_path / "backup.tar.gz", via=["a"])
+    await cluster.wait_until_ready()
+    saved = cluster.run_cluster_command("snapshot", "save", tmp_path / "backup.tar.gz", via=["a"])
     assert saved.returncode == 0, saved.stderr
     cluster.close()
     assert swoosh("verify", tmp_path / "backup.tar.gz").returncode == 0
     restored = await started(found("--from-snapshot", str(tmp_path / "backup.tar.gz"), nodes=1))
     await member_changes.change(restored, {"c": f"http://{free_address()}"})
-    assert "a snapshot is installed" in restored.log("c").read_text()
-    assert list(json.loads(restored.order("member", "list", "-o", "json", key="").stdout)) == ["c"]
+    assert "a snapshot is installed" in restored.get_log_path("c").read_text()
+    assert list(json.loads(restored.run_cluster_command("member", "list", "-o", "json", key="").stdout)) == ["c"]
 
 
 @pytest.mark.extended
@@ -126,7 +129,7 @@ async def test_a_changed_cluster_restarts_replaces_a_store_and_is_restored(found
 async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, tmp_path):
     try:
         old = unpacked(RELEASE_0_7_0, tmp_path / "old")
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
     cluster = found(version=old)
 
@@ -136,18 +139,18 @@ async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, t
         cluster.start("node-3")
 
     async def is_linked():
-        reports = [await cluster.report(node) for node in ("node-1", "node-2")]
+        reports = [await cluster.fetch_status_report(node) for node in ("node-1", "node-2")]
         return all(peer["reachable"] for report in reports for peer in report["consensus"]["peers"])
 
     cluster.versions["node-3"] = old
     await started(cluster)
     assert "Upgrade every node" in change(cluster, "node-1", exits=1)
-    await restart(PACKAGES)
-    await cluster.ready()
-    assert cluster.order("upgrade", "activate").returncode == 0
+    await restart(PACKAGE_ROOT)
+    await cluster.wait_until_ready()
+    assert cluster.run_cluster_command("upgrade", "activate").returncode == 0
     await restart(old)
     await cluster.wait_for("the older release to connect", is_linked)
     assert "node-3 runs an older release" in change(cluster, "node-1", exits=1)
-    await restart(PACKAGES)
-    await cluster.ready()
+    await restart(PACKAGE_ROOT)
+    await cluster.wait_until_ready()
     assert "The members are node-1." in change(cluster, "node-1", exits=0)

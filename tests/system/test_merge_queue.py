@@ -6,8 +6,8 @@ import pytest
 
 from chaos.workload.solo import Solo
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.status.queue_status import outcome_text
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.status.queue_status import describe_check_outcome
 from cluster.config import packaged_chart
 from tests.helpers import worker_world
 from tests.helpers.merging import Story, sure
@@ -25,12 +25,12 @@ async def merged(story, *names, check="! ls *.bad"):
     for name in names:
         await story.work(name, {name: "text"})
     await story.merge()
-    return story.atlas.git("rev-parse", TARGET)
+    return story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
 
 
 def commit_on(story, parent, files):
     """Put a commit of a person on the target."""
-    story.atlas.git("switch", "--quiet", "-C", TARGET, parent)
+    story.atlas.git("switch", "--quiet", "-C", DEFAULT_TARGET_BRANCH, parent)
     commit = story.atlas.commit(files)
     story.atlas.git("switch", "--quiet", "main")
     return commit
@@ -44,7 +44,7 @@ async def test_a_batch_has_one_check_and_a_merge_commit_for_each_task(story):
     queue = await story.queue()
     (check,) = queue.checks
     assert (story.merges(), check.tasks, queue.commit, queue.running) == (["a", "b", "c"], 3, tip, None)
-    assert check.tree == story.atlas.git("rev-parse", f"{TARGET}^{{tree}}")
+    assert check.tree == story.atlas.git("rev-parse", f"{DEFAULT_TARGET_BRANCH}^{{tree}}")
     assert all(task.checks == (check,) for task in (await story.tasks()).values())
 
 
@@ -100,7 +100,7 @@ async def test_a_setup_command_alone_is_not_shown_as_a_passed_check(story):
     await story.work("a", {"a": "text"})
     await story.merge()
     (check,) = (await story.tasks())["a"].checks
-    assert outcome_text(check.outcome, check.output, check.duration_ms).startswith("nothing was checked")
+    assert describe_check_outcome(check.outcome, check.output, check.duration_ms).startswith("nothing was checked")
 
 
 async def test_files_that_have_failed_are_checked_again_when_they_are_submitted_again(story, tmp_path):
@@ -130,7 +130,7 @@ async def test_work_that_began_on_a_landed_batch_may_change_what_two_of_its_task
     await story.work("b", {"readme": "one\ntwo\n3\n"})
     merger = await story.merger()
     await merger.catch_up()
-    await story.work("c", {"readme": "all new"}, after=TARGET)
+    await story.work("c", {"readme": "all new"}, after=DEFAULT_TARGET_BRANCH)
     await merger.catch_up()
     assert story.merges() == ["a", "b", "c"]
 
@@ -141,11 +141,11 @@ async def test_while_no_workspace_can_be_made_no_check_is_shown_and_the_log_does
 
     await merged(story)
     await story.work("a", {"a": "text"})
-    monkeypatch.setattr("cluster.agents.workspace.factory.Workspaces.open_clean", full)
+    monkeypatch.setattr("cluster.agents.workspace.factory.WorkspaceFactory.open_clean", full)
     merger = await story.merger()
     await merger.catch_up()
     assert (await story.queue()).running is None and "No space left" in (await story.tasks())["a"].delay
-    monkeypatch.setattr(merger._board, "_step", lambda *words, **more: pytest.fail("it took a step"))
+    monkeypatch.setattr(merger._board, "_propose_step", lambda *words, **more: pytest.fail("it took a step"))
     await merger.catch_up()
 
 
@@ -187,11 +187,11 @@ async def test_a_cluster_with_statechart_4_gets_batches_too(tmp_path, monkeypatc
 
 async def test_a_rewind_that_drops_merged_work_is_restored(story):
     tip = await merged(story, "a", "b")
-    story.atlas.git("branch", "--force", TARGET, "main")
+    story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, "main")
     story.atlas.git("reflog", "expire", "--expire=now", "--all")
     story.atlas.git("gc", "--quiet", "--prune=now")
     await story.merge()
-    assert story.atlas.git("rev-parse", TARGET) == tip
+    assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == tip
     (said,) = story.said
     assert "lost the work on a, b" in said and said.endswith(f"swoosh target reset {story.base[:10]}")
 
@@ -201,7 +201,7 @@ async def test_new_commits_on_a_rewound_target_are_kept_together_with_the_restor
     foreign = commit_on(story, "main", {"mine": "text"})
     await story.merge()
     assert (story.text("a"), story.text("mine"), (await story.queue()).foreign) == ("text", "text", (foreign,))
-    assert (await story.queue()).checks[-1].tree == story.atlas.git("rev-parse", f"{TARGET}^{{tree}}")
+    assert (await story.queue()).checks[-1].tree == story.atlas.git("rev-parse", f"{DEFAULT_TARGET_BRANCH}^{{tree}}")
 
 
 @pytest.mark.parametrize("files", [{"a": "other text"}, {"x.bad": "text"}], ids=["conflict", "failure"])
@@ -210,16 +210,16 @@ async def test_if_they_do_not_fit_that_work_nothing_is_merged_until_the_user_dec
     foreign = commit_on(story, "main", files)
     await story.work("b", {"b": "text"})
     await story.merge()
-    assert story.atlas.git("rev-parse", TARGET) == foreign
+    assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == foreign
     assert "it has lost the work on a" in (delay := (await story.tasks())["b"].delay) and "target reset" in delay
 
 
 async def test_a_reset_stands_and_work_on_top_of_what_it_discards_goes_back(story):
     tip = await merged(story, "a")
-    await story.work("on-top", {"on-top": "text"}, after=TARGET)
+    await story.work("on-top", {"on-top": "text"}, after=DEFAULT_TARGET_BRANCH)
     await story.work("apart", {"apart": "text"})
     reset = story.board("op").reset_target
-    sure(await reset(TARGET, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
+    sure(await reset(DEFAULT_TARGET_BRANCH, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
     await story.merge()
     tasks = await story.tasks()
     assert (story.merges(), tasks["a"].state, (await story.queue()).resetting) == (["apart"], "OPEN", False)
@@ -230,10 +230,14 @@ async def test_the_branch_follows_two_resets_that_came_one_after_the_other(story
     tip = await merged(story, "a")
     other = story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "By hand")
     reset = story.board("op").reset_target
-    sure(await reset(TARGET, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
-    sure(await reset(TARGET, story.base, previous=story.base, discarded=other, tasks=[], reason="and that, too"))
+    sure(await reset(DEFAULT_TARGET_BRANCH, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
+    sure(
+        await reset(
+            DEFAULT_TARGET_BRANCH, story.base, previous=story.base, discarded=other, tasks=[], reason="and that, too"
+        )
+    )
     await story.merge()
-    assert story.atlas.git("rev-parse", TARGET) == story.base
+    assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == story.base
 
 
 async def test_foreign_commits_are_reported_once_and_kept(story):
@@ -248,7 +252,7 @@ async def test_foreign_commits_are_reported_once_and_kept(story):
 @pytest.mark.parametrize(("file", "state"), [("good", "MERGED"), ("x.bad", "ACCEPTED")])
 async def test_a_submission_that_somebody_has_put_on_the_target_is_still_checked(story, file, state):
     await merged(story)
-    story.atlas.git("branch", "--force", TARGET, await story.work("a", {file: "text"}))
+    story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, await story.work("a", {file: "text"}))
     await story.merge()
     task = (await story.tasks())["a"]
     assert (task.state, task.failures, task.checks[-1].passed) == (state, 0, state == "MERGED")
@@ -256,9 +260,9 @@ async def test_a_submission_that_somebody_has_put_on_the_target_is_still_checked
 
 async def test_a_deleted_target_begins_anew_and_says_where_its_work_is(story):
     tip = await merged(story, "a")
-    story.atlas.git("branch", "--delete", "--force", TARGET)
+    story.atlas.git("branch", "--delete", "--force", DEFAULT_TARGET_BRANCH)
     await story.merge()
-    assert story.atlas.git("rev-parse", TARGET) == story.base
+    assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == story.base
     assert [each.endswith(f"git merge {tip[:10]}") for each in story.said] == [True]
 
 
@@ -276,7 +280,7 @@ async def test_a_warning_about_them_is_not_repeated_after_each_merge(story, warn
     merger = await story.merger()
     for name in "bc":
         await merger.catch_up()
-        await story.work(name, {name: "text"}, after=TARGET)
+        await story.work(name, {name: "text"}, after=DEFAULT_TARGET_BRANCH)
         await merger.catch_up()
     assert story.merges() == ["a", "b", "c"]
     assert [each[: len(warning)] for each in story.said] == [warning]

@@ -10,9 +10,9 @@ import pytest
 
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.manual_merge import plan_manual_merge
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story
 
@@ -25,7 +25,7 @@ def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
 
 
 async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) -> None:
-    if await choose(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
+    if await choose_sandbox_mode(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
         pytest.skip(story.said[0])
     await story.rules(f"! touch {story.atlas.path}/written")
     await story.work("parser", {"parser": "parse"})
@@ -48,7 +48,7 @@ async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(s
     await story.accept("data", commit)
     await story.merge()
     assert (story.said, story.merges()) == ([], ["data"])
-    story.atlas.git("merge", "--quiet", TARGET)
+    story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
     assert (story.atlas.path / "a.bin").read_text() == "new"
 
 
@@ -72,13 +72,16 @@ async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
     await asyncio.gather(*(merger.catch_up() for merger in mergers))
     assert sorted(story.merges()) == names
     assert set((await story.states()).values()) == {"MERGED"}
-    story.atlas.git("switch", "--quiet", TARGET)
+    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.work("last", {"last": "text"})
     await mergers[0].catch_up()
-    assert f"{TARGET} is checked out where it is kept" in story.said[-1]
+    assert f"{DEFAULT_TARGET_BRANCH} is checked out where it is kept" in story.said[-1]
     story.atlas.git("switch", "--quiet", "main")
     mine = story.clone("mine", "--no-bare")
-    assert await plan_manual_merge(await find_home(mine), TaskRules("main")) == (6, f"git pull origin {TARGET}")
+    assert await plan_manual_merge(await find_home(mine), TaskRules("main")) == (
+        6,
+        f"git pull origin {DEFAULT_TARGET_BRANCH}",
+    )
 
 
 async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: Story) -> None:
@@ -102,7 +105,7 @@ async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(st
     story.atlas.git("config", "--unset", "core.hooksPath")
     await story.merge()
     assert (story.said, await story.states()) == ([], {"parser": "MERGED"})
-    assert atlas.git("ls-tree", TARGET, "run", "link", "library") == kinds
+    assert atlas.git("ls-tree", DEFAULT_TARGET_BRANCH, "run", "link", "library") == kinds
 
 
 async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: Story) -> None:
@@ -114,7 +117,7 @@ async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: 
     assert (story.merges(), story.said) == (["first", "second"], [])
 
 
-@pytest.mark.parametrize("branch", ["release", TARGET])
+@pytest.mark.parametrize("branch", ["release", DEFAULT_TARGET_BRANCH])
 async def test_a_check_that_ends_on_a_branch_moves_none_and_holds_up_none(story: Story, branch: str) -> None:
     story.atlas.git("branch", "release")
     await story.rules(f"git switch --quiet {branch}")

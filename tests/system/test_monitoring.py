@@ -14,7 +14,7 @@ from chaos.live import LiveCluster
 from chaos.live.nemesis import HOUR_MS
 from chaos.live.outside import DEPLOY, Prometheus
 from chaos.live.run import world
-from cluster.chaos.plan import Do, Plan, Step, To
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan
 from swoosh.client import Accepted, Board, Refused
 from swoosh.state import Budget, Usage
 from tests.helpers.needs import needs
@@ -38,7 +38,7 @@ async def until(holds: Callable[[], Awaitable[bool]]) -> None:
 
 
 async def use_a_board(cluster: LiveCluster) -> None:
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         board = Board(client, "default")
         steps = [
             await board.add([{"id": "parser", "title": "Write the parser"}]),
@@ -89,22 +89,26 @@ async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, s
 @pytest.mark.timeout(240)
 async def test_faults_that_leave_the_cluster_running_alarm(start: Start, tmp_path: Path) -> None:
     """All on one cluster: a wrong clock, an old certificate, a secret, no license, and many leaders."""
-    steps = (Step(do=Do.CERTIFICATE), Step(do=Do.DENY_LICENSE), Step(do=Do.CLOCK, to=To.FOLLOWER, offset_ms=HOUR_MS))
+    steps = (
+        FaultStep(do=FaultKind.CERTIFICATE),
+        FaultStep(do=FaultKind.DENY_LICENSE),
+        FaultStep(do=FaultKind.CLOCK, to=FaultTarget.FOLLOWER, offset_ms=HOUR_MS),
+    )
     async with world(Plan(why="They alarm.", steps=steps), tmp_path) as nemesis:
         cluster = nemesis.cluster
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         prometheus = start(Prometheus(tmp_path, cluster.endpoints))
         await until(prometheus.is_up)  # what happened before its first look has not increased since
         for step in steps:
             await nemesis.cause(step)
-        async with cluster.client("operator") as client:
+        async with cluster.open_client("operator") as client:
             assert isinstance(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="held"), Accepted)
             reason = {"reason": f"the key is {SECRET}"}
             refused = await client.propose("CONTROL_PAUSED", inputs=reason, project="held", on_stale="resubmit")
             assert isinstance(refused, Refused) and refused.quarantined, refused
         for _ in range(7):
-            moved = await asyncio.to_thread(cluster.order, "leader", "transfer")
+            moved = await asyncio.to_thread(cluster.run_cluster_command, "leader", "transfer")
             assert moved.returncode == 0, moved.stderr
         wanted = {"ClockWrong", "CertificateExpires", "LicenseEnds", "Quarantine", "ElectionStorm"}
         missing = wanted

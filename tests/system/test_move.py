@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from chaos.live import free_base_port, free_port
+from chaos.live import find_free_base_port, find_free_port
 from tests.helpers.gits import Repository
 from tests.system.team_machines import HOST, PAGE, Machine, status_of
 
@@ -24,7 +24,7 @@ def work(machine, task):
 @pytest.mark.timeout(400)
 def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path, start):
     pat, grace = (Machine(tmp_path / name, start) for name in ("pat", "grace"))
-    atlas, remote, base = Repository(pat.clone), tmp_path / "atlas.git", free_base_port(3)
+    atlas, remote, base = Repository(pat.clone), tmp_path / "atlas.git", find_free_base_port(3)
     atlas.commit({"readme": "hello\n"})
     atlas.git("clone", "--quiet", "--bare", ".", str(remote))
     atlas.git("remote", "add", "origin", remote.as_uri())
@@ -33,7 +33,7 @@ def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path
         return re.sub(r"node-(\d)\.example:8080", lambda found: f"127.0.0.1:{base + int(found[1])}", text)
 
     try:
-        pat.does(f"swoosh up --port {free_port()} --listen {HOST} --approvals 0 --check 'test -e readme' --detach")
+        pat.does(f"swoosh up --port {find_free_port()} --listen {HOST} --approvals 0 --check 'test -e readme' --detach")
         grace.does(pat.does("swoosh invite grace").strip().removesuffix("--agent claude"))
         work(pat, "before")
         history = pat.does("swoosh log -o json")

@@ -19,7 +19,7 @@ import trustme
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.live.outside import NatsServer
-from cluster.network.outbound import Unreachable
+from cluster.network.outbound import UnreachableError
 from cluster.providers.broker import BrokerAccess
 from cluster.providers.nats import Nats
 from tests.helpers.band import BEATS
@@ -45,11 +45,11 @@ async def test_a_message_reaches_the_subscribers_until_the_broker_ends(serve: Se
     async with asyncio.timeout(60):
         assert await heard.get() == b"tick"
         assert line.disconnect_reason is None
-        server.end(signal.SIGKILL)
+        server.signal_and_wait(signal.SIGKILL)
         while line.disconnect_reason is None:
             await asyncio.sleep(0.02)
     assert server.address in line.disconnect_reason
-    with pytest.raises(Unreachable, match=server.address):
+    with pytest.raises(UnreachableError, match=server.address):
         await line.publish(BEATS, b"tock", {})
     await line.close()
 
@@ -114,7 +114,7 @@ async def test_a_connection_works_with_mutual_tls_and_a_password(serve: Serve, t
         "CERTIFICATE_VERIFY_FAILED": (right[0], "", *right[2:]),
         "127.0.0.1": right[:2],
     }.items():
-        with pytest.raises(Unreachable, match=reason):
+        with pytest.raises(UnreachableError, match=reason):
             await connect(url, *wrong)
 
 
@@ -149,7 +149,7 @@ async def test_a_connection_works_only_with_the_right_login(
     address, login = kind(serve)
     await connect(f"nats://{address}", login)
     for wrong in ("", Nkey("U").seed, "swoosh:guessed"):
-        with pytest.raises(Unreachable, match="uthorization"):
+        with pytest.raises(UnreachableError, match="uthorization"):
             await connect(f"nats://{address}", wrong)
 
 
@@ -161,7 +161,7 @@ async def test_a_damaged_key_and_a_forbidden_subject_are_named(serve: Serve) -> 
     """)
     damaged = seed[:-3] + ("AAA" if not seed.endswith("AAA") else "BBB")
     for login, reason in ((damaged, "damaged"), ("swoosh:secret", "ermissions")):
-        with pytest.raises(Unreachable, match=reason):
+        with pytest.raises(UnreachableError, match=reason):
             await connect(f"nats://{server.address}", login)
 
 
@@ -219,7 +219,7 @@ async def test_encryption_may_begin_before_the_greeting(tmp_path: Path) -> None:
 async def test_no_password_is_sent_to_a_broker_without_encryption() -> None:
     broker = Pretender(',"auth_required":true')
     async with broker as address:
-        with pytest.raises(Unreachable, match="secure connection"):
+        with pytest.raises(UnreachableError, match="secure connection"):
             await connect(f"tls://{address}", "swoosh:secret")
     assert not broker.heard
 

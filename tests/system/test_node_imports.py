@@ -6,7 +6,7 @@ import sys
 
 import aiohttp
 
-from cluster.chaos.programs import Program
+from cluster.chaos.programs import BackgroundProgram
 from swoosh.client import Accepted
 from tests.helpers.issues import SECRETS, Issue, delivery
 
@@ -28,14 +28,14 @@ STREAMS = {"/watch"}
 
 async def test_a_node_that_has_served_requests_has_loaded_only_pure_parts_of_the_agent_layer(found, start, tmp_path):
     cluster = found("--windows", "always_open", nodes=1)
-    cluster.configure("\n".join(["[issues]", *(f'{forge}_secret = "{forge}.age"' for forge in SECRETS)]))
+    cluster.append_config_section("\n".join(["[issues]", *(f'{forge}_secret = "{forge}.age"' for forge in SECRETS)]))
     for forge, secret in SECRETS.items():
-        cluster.seal(f"{forge}.age", secret)
-    serve = ("serve", "--config", cluster.home("node-1") / "swoosh.toml")
-    node = start(Program(tmp_path / "node.log", sys.executable, "-c", LISTS_MODULES, *serve, cwd=tmp_path))
-    await asyncio.to_thread(node.until_said, '"serving"')
+        cluster.write_sealed_file(f"{forge}.age", secret)
+    serve = ("serve", "--config", cluster.get_node_directory("node-1") / "swoosh.toml")
+    node = start(BackgroundProgram(tmp_path / "node.log", sys.executable, "-c", LISTS_MODULES, *serve, cwd=tmp_path))
+    await asyncio.to_thread(node.wait_for_log_pattern, '"serving"')
 
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         inputs = {"brief": "An atlas", "repository": "git@gitea.example:Chorus/atlas.git"}
         assert isinstance(await client.propose("PROJECT_CREATED", project="atlas", inputs=inputs), Accepted)
         await client.ready("atlas")
@@ -49,7 +49,7 @@ async def test_a_node_that_has_served_requests_has_loaded_only_pure_parts_of_the
         for path in {path for path, methods in paths.items() if "get" in methods} - STREAMS:
             await (await http.get(re.sub(r"\{\w+\}", "atlas", path), params=query, raise_for_status=False)).read()
 
-    assert await asyncio.to_thread(node.end) == 0
+    assert await asyncio.to_thread(node.signal_and_wait) == 0
     modules = (tmp_path / "modules").read_text().split()
     assert "cluster.agents.forges.webhooks" in modules
     unwanted = sorted(name for name in modules if NOT_FOR_NODES.fullmatch(name) and not ALLOWED.fullmatch(name))

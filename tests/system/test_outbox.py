@@ -39,7 +39,7 @@ class Sink:
 
 async def ask(cluster: LiveCluster, *words: object, key: str = "") -> str:
     """The answer to `swoosh outbox`."""
-    done = await asyncio.to_thread(cluster.order, "outbox", *words, key=key)
+    done = await asyncio.to_thread(cluster.run_cluster_command, "outbox", *words, key=key)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -61,18 +61,18 @@ async def work(client: Client) -> None:
 async def test_records_arrive_once_in_order_and_an_admin_skips_one_that_is_refused(found: Found) -> None:
     cluster, sink, app = found("--windows", "always_open"), Sink("gemini"), web.Application()
     app.router.add_post("/decisions", sink.take)
-    async with served(app) as url, cluster.client("operator") as client:
+    async with served(app) as url, cluster.open_client("operator") as client:
         for node in cluster.nodes:
-            with (cluster.home(node) / "swoosh.toml").open("a") as config:
+            with (cluster.get_node_directory(node) / "swoosh.toml").open("a") as config:
                 config.write(f'\n[bubble]\nurl = "{url}/decisions"\n')
         cluster.start()
-        leader = await cluster.ready()
+        leader = await cluster.wait_until_ready()
         await create(cluster, *PROJECTS)
         await work(client)
         cluster.kill(leader)
         await work(client)
         cluster.start(leader)
-        await cluster.ready()
+        await cluster.wait_until_ready()
 
         async def refused() -> bool:
             held = (await bubble(cluster))["held"]
@@ -92,4 +92,8 @@ async def test_records_arrive_once_in_order_and_an_admin_skips_one_that_is_refus
             page = await client.get("/decisions", project=project, limit="1000")
             assert sink.ids[project] == [record["dr_id"] for record in page["records"]][skipped:]
         (left_out,) = (await bubble(cluster))["passed_over"]
-        assert (left_out["project"], left_out["seq"], left_out["by"]) == ("gemini", 1, cluster.key("admin").principal)
+        assert (left_out["project"], left_out["seq"], left_out["by"]) == (
+            "gemini",
+            1,
+            cluster.load_key("admin").principal,
+        )

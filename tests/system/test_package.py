@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_base_port
+from chaos.live import BackgroundProgram, find_free_base_port
 from tests.system.conftest import Start
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -108,12 +108,14 @@ def test_a_simulator_starts_under_both_names(installed: Path, tmp_path: Path, na
 
 
 def test_a_single_node_serves(installed: Path, start: Start, tmp_path: Path) -> None:
-    swoosh, port = installed / "swoosh", free_base_port(1)
+    swoosh, port = installed / "swoosh", find_free_base_port(1)
     assert re.fullmatch(r"swoosh, version \d+\.\d+\.\d+\n", run(swoosh, "--version", cwd=tmp_path))
     run(swoosh, "init", "one", "--nodes", "1", "--base-port", str(port), cwd=tmp_path)
-    node = start(Program(tmp_path / "log", swoosh, "serve", "--config", "one/node-1/swoosh.toml", cwd=tmp_path))
-    node.until_said('"event": "serving"')
-    assert node.end() == 0
+    node = start(
+        BackgroundProgram(tmp_path / "log", swoosh, "serve", "--config", "one/node-1/swoosh.toml", cwd=tmp_path)
+    )
+    node.wait_for_log_pattern('"event": "serving"')
+    assert node.signal_and_wait() == 0
 
 
 def test_mcp_needs_no_extra(installed: Path, tmp_path: Path) -> None:

@@ -11,8 +11,8 @@ from socketserver import BaseRequestHandler, ThreadingTCPServer
 import msgspec
 import pytest
 
-from chaos.live import free_port
-from cluster.agents.local.invitation import Invitation
+from chaos.live import find_free_port
+from cluster.agents.local.invitation import InvitationToken
 from tests.helpers.gits import Repository
 from tests.system.team_machines import HOST, Machine
 
@@ -57,7 +57,7 @@ def tunnel(port):
 
 def test_all_that_a_joined_machine_sends_is_tls_and_only_to_the_pinned_key(tmp_path, start):
     pat, grace, old = (Machine(tmp_path / name, start) for name in ("pat", "grace", "old"))
-    atlas, remote, port = Repository(pat.clone), tmp_path / "atlas.git", free_port()
+    atlas, remote, port = Repository(pat.clone), tmp_path / "atlas.git", find_free_port()
     atlas.commit({"readme": "hello\n"})
     atlas.git("clone", "--quiet", "--bare", ".", str(remote))
     atlas.git("remote", "add", "origin", remote.as_uri())
@@ -88,8 +88,10 @@ def test_all_that_a_joined_machine_sends_is_tls_and_only_to_the_pinned_key(tmp_p
             assert "The first" in grace.does("git fetch -q; git show origin/swoosh/merged:one")
             assert len(sent) > 4 and all(each[:1] in (b"", b"\x16") and b"atlas" not in each for each in sent)
 
-            earlier = msgspec.structs.replace(Invitation.parse(invitation("old")), endpoints=(f"http://{HOST}:{port}",))
-            old.does(f"swoosh join {earlier.text()}")
+            earlier = msgspec.structs.replace(
+                InvitationToken.parse(invitation("old")), endpoints=(f"http://{HOST}:{port}",)
+            )
+            old.does(f"swoosh join {earlier.to_text()}")
             assert "The second" in old.does("swoosh tasks")
 
             unused = invitation("eve")

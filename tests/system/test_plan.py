@@ -11,7 +11,7 @@ from tests.helpers.page import Up
 from tests.helpers.pseudo_terminal import Terminal
 
 GOAL = "Build a shop"
-NAME = NewGoal.of(GOAL).id
+NAME = NewGoal.from_text(GOAL).id
 PLAN = [
     {"id": "cart", "title": "Cart", "acceptance": ["It adds up"]},
     {"id": "pay", "title": "Pay", "acceptance": ["It charges once"], "after": ["cart"]},

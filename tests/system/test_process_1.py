@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import LiveCluster, free_port
+from chaos.live import LiveCluster, find_free_port
 from tests.system.conftest import Found
 
 ROOT = Path(__file__).parents[2]
@@ -41,9 +41,9 @@ def of_the_image(instruction: str) -> list[str]:
 
 def start(cluster: LiveCluster) -> subprocess.Popen[bytes]:
     """Start the node with the image's own entry point, as process 1."""
-    config = cluster.home("node-1") / "swoosh.toml"
+    config = cluster.get_node_directory("node-1") / "swoosh.toml"
     command = [*CONTAINER, *of_the_image("ENTRYPOINT"), "serve", "--config", str(config)]
-    with cluster.log("node-1").open("ab") as log:
+    with cluster.get_log_path("node-1").open("ab") as log:
         return subprocess.Popen(command, env=os.environ | PATH, stdout=log, stderr=log)
 
 
@@ -68,7 +68,9 @@ async def test_sigterm_ends_process_1_before_python_runs_and_while_it_serves(fou
         assert process.wait(WITHIN_SECONDS) == 128 + signal.SIGTERM
 
     with start(cluster) as process:
-        await cluster.wait_for("the node to serve", lambda: '"event": "serving"' in cluster.log("node-1").read_text())
+        await cluster.wait_for(
+            "the node to serve", lambda: '"event": "serving"' in cluster.get_log_path("node-1").read_text()
+        )
         os.kill(process_1(process.pid), signal.SIGTERM)
         assert process.wait(WITHIN_SECONDS) == 0
 
@@ -76,7 +78,7 @@ async def test_sigterm_ends_process_1_before_python_runs_and_while_it_serves(fou
 @pytest.mark.extended
 def test_the_image_needs_no_more_than_the_variables_of_the_guide(tmp_path: Path) -> None:
     """The Compose service of v1.0.0 gives nothing else, and no command."""
-    port = free_port()
+    port = find_free_port()
     guide = {"LISTEN_ADDR": f":{port}", "WAL_DIR": "/app/data/wal", "SNAPSHOT_DIR": "/app/data/snapshots"}
     told = {f"SWOOSH_{name}": value.replace("/app", str(tmp_path)) for name, value in guide.items()}
     command = [word.replace("/app", str(tmp_path)) for word in (*of_the_image("ENTRYPOINT"), *of_the_image("CMD"))]

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
-from chaos.live import Program, free_base_port
+from chaos.live import BackgroundProgram, find_free_base_port
 from tests.helpers.dev import READY
 from tests.helpers.loopback import own_loopback, swoosh_in
 from tests.helpers.needs import needs
@@ -77,7 +77,7 @@ def test_the_commands_of_the_page_work(tmp_path: Path) -> None:
     variables = swoosh_in(tmp_path / "bin") | {"XDG_CONFIG_HOME": str(tmp_path / "config")}
     with own_loopback("quickstart") as network:
         if network is None:
-            base = free_base_port(3)
+            base = find_free_base_port(3)
             page = page.replace("--data my-cluster\n", f"--data my-cluster --port {base + 1}\n", 1)
             variables["SWOOSH_ENDPOINTS"] = " ".join(f"127.0.0.1:{base + number}" for number in (1, 2, 3))
             page = page.replace("127.0.0.1:810", f"127.0.0.1:{base // 10}")
@@ -94,7 +94,7 @@ def typed(blocks: list[str], directory: Path, network: list[str], variables: dic
     home = directory / "empty"
     home.mkdir()
     shells = [
-        Program(directory / f"{number}.log", *network, "sh", "-euc", block, cwd=home, variables=variables)
+        BackgroundProgram(directory / f"{number}.log", *network, "sh", "-euc", block, cwd=home, variables=variables)
         for number, block in enumerate([f"exec {blocks[0]}", *blocks[1:]])
     ]
     dev, *others = shells
@@ -102,10 +102,10 @@ def typed(blocks: list[str], directory: Path, network: list[str], variables: dic
         for shell in shells:
             stack.callback(shell.close)
         dev.start()
-        dev.until_said(READY, DEADLINE)
+        dev.wait_for_log_pattern(READY, DEADLINE)
         for shell in others:
             if shell is others[-1]:
-                assert dev.interrupt() == 0, dev.said()
+                assert dev.interrupt() == 0, dev.read_log()
             shell.start()
-            assert shell.wait(DEADLINE) == 0, shell.said() + dev.said()
-    return [shell.said() for shell in shells]
+            assert shell.wait(DEADLINE) == 0, shell.read_log() + dev.read_log()
+    return [shell.read_log() for shell in shells]

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program
+from chaos.live import BackgroundProgram
 from tests.docs.pages import blocks
 from tests.helpers import scripted_claude
 from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
@@ -31,7 +31,7 @@ INSTALL, UP = FIRST_SCREEN.split("\n", 1)
 TASK = "add-a-version-option"
 DEADLINE = 150.0
 
-Terminal = Callable[[str], Program]
+Terminal = Callable[[str], BackgroundProgram]
 
 
 def run(*command: str | Path, cwd: Path = ROOT) -> str:
@@ -66,9 +66,9 @@ def terminal(home: Path) -> Iterator[Terminal]:
     """Types commands in a new terminal, in a network where the README's ports are free."""
     with own_loopback("readme") as network, ExitStack() as terminals:
 
-        def typed(commands: str) -> Program:
+        def typed(commands: str) -> BackgroundProgram:
             log = home / f"terminal-{len(list(home.glob('terminal-*')))}"
-            shell = Program(log, *(network or []), "sh", "-euc", commands, cwd=home)
+            shell = BackgroundProgram(log, *(network or []), "sh", "-euc", commands, cwd=home)
             shell.start()
             terminals.callback(shell.stop)
             return shell
@@ -76,10 +76,10 @@ def terminal(home: Path) -> Iterator[Terminal]:
         yield typed
 
 
-def output(shell: Program) -> str:
+def output(shell: BackgroundProgram) -> str:
     """What a terminal shows once all its commands have succeeded."""
-    assert shell.wait(DEADLINE) == 0, shell.said()
-    return shell.said()
+    assert shell.wait(DEADLINE) == 0, shell.read_log()
+    return shell.read_log()
 
 
 def install_from_a_clone(folder: Path) -> None:
@@ -114,7 +114,7 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     assert re.search(r"^claude +ok ", output(terminal("cd ~/your-repository; swoosh doctor")), re.MULTILINE)
 
     up = terminal(UP)
-    up.until_said(f"{TASK} is merged as", DEADLINE)
+    up.wait_for_log_pattern(f"{TASK} is merged as", DEADLINE)
     assert repository.git("rev-parse", "HEAD") == before, "the person's branch waits until they take the work"
     assert f"{TASK}.txt" in (home / "checked").read_text().split(), "the check ran on the agent's work"
 
@@ -126,5 +126,5 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     assert (repository.path / f"{TASK}.txt").read_text() == "Add a --version option\n"
 
     dev = terminal(CLUSTER)  # beside `swoosh up`, and with its lines pasted in that repository, as a reader may do
-    dev.until_said(READY, DEADLINE)
-    assert_pasted_lines_worked(output(terminal(f"cd ~/your-repository\n{lines_to_paste(dev.said())}")))
+    dev.wait_for_log_pattern(READY, DEADLINE)
+    assert_pasted_lines_worked(output(terminal(f"cd ~/your-repository\n{lines_to_paste(dev.read_log())}")))

@@ -44,9 +44,9 @@ def let_in(cluster: LiveCluster, node: str) -> None:
         "roles": str(ROLES_FILE),
         "rebroadcast_seconds": 2,
     }
-    seal_for(cluster.home(node), "tokens.age", f"fleet agent {TOKEN}\n")
-    seal_for(cluster.home(node), "gitea.age", WEBHOOK_SECRET)
-    with (cluster.home(node) / "swoosh.toml").open("a") as file:
+    seal_for(cluster.get_node_directory(node), "tokens.age", f"fleet agent {TOKEN}\n")
+    seal_for(cluster.get_node_directory(node), "gitea.age", WEBHOOK_SECRET)
+    with (cluster.get_node_directory(node) / "swoosh.toml").open("a") as file:
         file.write("\n".join(["[whoosh]", *(f"{name} = {json.dumps(value)}" for name, value in settings.items()), ""]))
 
 
@@ -81,7 +81,7 @@ class Callers:
 
 
 async def region(cluster: LiveCluster, name: str) -> dict[str, Any]:
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         state = await client.state(PROJECT, projection=[name])
     found: dict[str, Any] = state.projection[name] if state else {}
     return found
@@ -96,13 +96,13 @@ async def test_an_issue_becomes_a_submission(found: Found, start: Start, tmp_pat
     for node in cluster.nodes:
         let_in(cluster, node)
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     url, profiles = cluster.endpoints[0], role_profiles.parse_profiles(ROLES_FILE.read_bytes())
     callers = Callers(url)
     able = chain.from_iterable(("--capabilities", ",".join(each.capabilities)) for each in profiles.values())
     fleet = ("--whoosh", url, "--token", TOKEN, "--count", AGENTS, "--listen", "127.0.0.1:0", *able)
     start("simulate", "agent", *fleet)
-    start("helper", *cluster.addressed("proposer"), "--project", PROJECT)
+    start("helper", *cluster.build_client_options("proposer"), "--project", PROJECT)
 
     async def registered() -> bool:
         return (await callers.ask("/api/v1/agents?limit=100")).get("total") == AGENTS
@@ -123,7 +123,7 @@ async def test_an_issue_becomes_a_submission(found: Found, start: Start, tmp_pat
 
     submission = await cluster.wait_for("a submission", delivered, PATIENCE_SECONDS)
     folder = upstream.path / ".git" / "swoosh" / "content"
-    made = json.loads(Corpus(folder).document(submission["Artifacts"][0].removeprefix("sha256-")))
+    made = json.loads(Corpus(folder).read_document(submission["Artifacts"][0].removeprefix("sha256-")))
     assert made["tasks"].keys() == {"design", "build"}
     assert (folder / "files" / "BRIEF.md").read_text() == BRIEF, "the environment is a folder with the files"
 

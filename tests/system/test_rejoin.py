@@ -16,10 +16,10 @@ VICTIM = "node-2"
 async def test_a_healthy_store_is_not_replaced_without_an_order(cluster: LiveCluster) -> None:
     cluster.stop(VICTIM)
     cluster.start(VICTIM, options=REJOIN)
-    assert await cluster.ended(VICTIM) == 1, "nobody is there to say yes"
+    assert await cluster.wait_for_exit(VICTIM) == 1, "nobody is there to say yes"
     cluster.start(VICTIM)
-    await cluster.agreed()
-    done = cluster.order("member", "replace", VICTIM, "--yes")
+    await cluster.wait_for_agreement()
+    done = cluster.run_cluster_command("member", "replace", VICTIM, "--yes")
     assert done.returncode == 1 and "serve --rejoin" in done.stderr
 
 
@@ -28,18 +28,20 @@ async def test_the_first_store_of_a_node_is_made_once_and_only_before_the_cluste
     made = found("--windows", "always_open")
 
     def init(node: str, where: str) -> str:
-        done = swoosh("init", "--genesis", made.directory / "genesis.json", "--node", node, made.home(where))
+        done = swoosh(
+            "init", "--genesis", made.directory / "genesis.json", "--node", node, made.get_node_directory(where)
+        )
         return done.stderr if done.returncode else "made"
 
     for node in made.nodes:
-        wipe(made.home(node))
+        wipe(made.get_node_directory(node))
         assert init(node, node) == "made"
     assert init(VICTIM, VICTIM) != "made"
     assert "directory of node-1" in init(VICTIM, "node-1")
     made.start("node-1", "node-3")
-    await made.ready()
-    wipe(made.home(VICTIM))
+    await made.wait_until_ready()
+    wipe(made.get_node_directory(VICTIM))
     assert "the cluster has started" in init(VICTIM, VICTIM)
-    assert not (made.home(VICTIM) / "store").exists()
+    assert not (made.get_node_directory(VICTIM) / "store").exists()
     made.start(VICTIM, options=REJOIN)
     await replaced(made, VICTIM)

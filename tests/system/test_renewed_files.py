@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from chaos.live import LiveCluster
-from cluster.chaos.programs import ordered
+from cluster.chaos.programs import run_swoosh_checked
 from swoosh.client import Key
 from swoosh.principal import NODE_ROLES
 from tests.helpers.policy_file import POLICY
@@ -33,18 +33,18 @@ class Sink:
 
 
 async def signers(cluster: LiveCluster, project: str) -> set[str]:
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         return {record["signer"] async for record in client.wal(project)}
 
 
 async def says(cluster: LiveCluster, text: str) -> None:
-    await cluster.wait_for(f"the node to say {text!r}", lambda: text in cluster.log("node-1").read_text())
+    await cluster.wait_for(f"the node to say {text!r}", lambda: text in cluster.get_log_path("node-1").read_text())
 
 
 @pytest.mark.extended
 async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
     cluster = found(nodes=1)
-    home, key = cluster.home("node-1"), Key.generate()
+    home, key = cluster.get_node_directory("node-1"), Key.generate()
     sink, app = Sink(), web.Application()
     app.router.add_post("/", sink.post)
 
@@ -53,29 +53,29 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
         with (home / "swoosh.toml").open("a") as file:
             file.write(f'\n[bubble]\nurl = "{url}/"\ntoken = "bubble.age"\n')
         cluster.start()
-        await cluster.ready()
+        await cluster.wait_until_ready()
         (home / "policy.toml").write_text(POLICY)
         with (home / "swoosh.toml").open("a") as file:
             file.write('\n[policy]\nfile = "policy.toml"\n')
         await says(cluster, "changed configuration taken")
-        async with cluster.client("proposer") as client:
+        async with cluster.open_client("proposer") as client:
             inputs = {"brief": "b"}
             await client.propose("PROJECT_CREATED", inputs=inputs, project="before", idem_key="acme_12345678")
         await says(cluster, "[REDACTED]")  # the answer leaves before the step is logged
-        assert "acme_12345678" not in cluster.log("node-1").read_text(), "a new rule covers the log, too"
+        assert "acme_12345678" not in cluster.get_log_path("node-1").read_text(), "a new rule covers the log, too"
         await cluster.wait_for("the sink to refuse the old token", lambda: "old" in sink.seen)
         seal_for(home, "bubble.age", "new")
         seal_for(home, "node.pem.age", key.pem().decode())
         await cluster.wait_for("the sink to take a record", lambda: sink.taken > 0)
         await says(cluster, "no role node yet: swoosh identity add")
     roles = [option for role in NODE_ROLES for option in ("--role", role)]
-    done = cluster.order("identity", "add", "node-1b", key.principal, *roles)
+    done = cluster.run_cluster_command("identity", "add", "node-1b", key.principal, *roles)
     assert done.returncode == 0, done.stderr
     await says(cluster, "renewed signing key taken")
     await create(cluster, "after")
 
     async def booted() -> set[str] | None:
-        return {who for who in await signers(cluster, "after")} - {cluster.key("proposer").principal} or None
+        return {who for who in await signers(cluster, "after")} - {cluster.load_key("proposer").principal} or None
 
     assert await cluster.wait_for("the node to boot the project", booted) == {key.principal}
 
@@ -84,7 +84,7 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
 async def test_what_changes_while_a_node_starts_is_taken_up(found: Found) -> None:
     """The node reads its signing key after its configuration and certificate. A pipe in its place holds it there."""
     cluster = found(nodes=1)
-    home = cluster.home("node-1")
+    home = cluster.get_node_directory("node-1")
     key = home / "node.pem.age"
     sealed = key.read_bytes()
     key.unlink()
@@ -93,11 +93,11 @@ async def test_what_changes_while_a_node_starts_is_taken_up(found: Found) -> Non
     with await asyncio.to_thread(key.open, "wb") as pipe:
         key.unlink()
         seal_for(home, key.name, Key.generate().pem().decode())
-        await asyncio.to_thread(ordered, "certs", "renew", home, "--authority", cluster.directory)
+        await asyncio.to_thread(run_swoosh_checked, "certs", "renew", home, "--authority", cluster.directory)
         with (home / "swoosh.toml").open("a") as file:
             file.write('\n[policy]\nfile = "policy.toml"\n')
         (home / "policy.toml").write_text(POLICY)
         pipe.write(sealed)
-    await cluster.ready()
+    await cluster.wait_until_ready()
     for text in ("renewed certificate taken", "changed configuration taken", "no role node yet"):
         await says(cluster, text)

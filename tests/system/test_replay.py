@@ -5,8 +5,8 @@ from pathlib import PurePosixPath
 import pytest
 
 from chaos import replay
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import Ending
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import RunVerdict
 from tests.helpers.gits import Repository
 
 
@@ -31,7 +31,7 @@ async def test_agents_rebuild_a_history_from_shuffled_tasks(history, tmp_path):
     (scratch := tmp_path / "scratch").mkdir()
     refs = history.git("for-each-ref")
     result = await replay.conduct(history.path, "HEAD~7..HEAD", 0, scratch)
-    assert (result.ending, result.unfinished, result.is_original_tree) == (Ending.HELD, {}, True)
+    assert (result.ending, result.unfinished, result.is_original_tree) == (RunVerdict.HELD, {}, True)
     assert (result.tasks, result.merged, result.longest_chain) == (6, 6, 3)
     assert result.runs >= result.outcomes["submitted"] == 6
     assert history.git("for-each-ref") == refs
@@ -42,7 +42,7 @@ async def test_agents_rebuild_a_history_from_shuffled_tasks(history, tmp_path):
     ("commits", "message"), [("HEAD", "is no range"), ("HEAD~99..", "git rev-parse failed"), ("HEAD..", "no commit")]
 )
 async def test_a_range_without_commits_is_refused(history, tmp_path, commits, message):
-    with pytest.raises(Unfit, match=message):
+    with pytest.raises(UnsupportedOnMachine, match=message):
         await replay.conduct(history.path, commits, 0, tmp_path)
 
 

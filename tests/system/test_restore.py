@@ -12,7 +12,7 @@ import pytest
 from chaos.live import LiveCluster
 from chaos.live.disk import wipe
 from swoosh.client import Accepted, Client, Key
-from swoosh.restore import LEFT_OUT
+from swoosh.restore import RESTORE_INDEX_GAP
 from tests.helpers.archives import unpack
 from tests.released.samples import SAMPLES
 from tests.system.conftest import Found
@@ -34,7 +34,7 @@ async def goes_on(restored: LiveCluster, key: Key, known: dict[int, Accepted], u
     """A caller of the lost cluster repeats all it has sent: what is restored gives its old outcome, the rest happens
     now, and nothing happens twice. Earlier states are still there."""
     restored.start()
-    await restored.ready()
+    await restored.wait_until_ready()
     async with Client(restored.endpoints, key=key) as client:
         for number, before in known.items():
             again = await create(client, number)
@@ -46,14 +46,14 @@ async def goes_on(restored: LiveCluster, key: Key, known: dict[int, Accepted], u
         first = known[0]
         shown = await client.get("/state", project="project-0", at=str(first.index))
         assert (shown["index"], shown["state_hash"]) == (first.index, first.state_post_hash)
-    await restored.agreed()
+    await restored.wait_for_agreement()
 
 
 def at_one_moment(cluster: LiveCluster, target: Path) -> Path:
     """A copy of a running node's directory as of one moment, as a snapshot of its file system is."""
     cluster.pause(SURVIVOR)
     try:
-        return Path(shutil.copytree(cluster.home(SURVIVOR), target))
+        return Path(shutil.copytree(cluster.get_node_directory(SURVIVOR), target))
     finally:
         cluster.resume(SURVIVOR)
 
@@ -61,20 +61,20 @@ def at_one_moment(cluster: LiveCluster, target: Path) -> Path:
 @pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_a_cluster_that_lost_two_disks_is_restored(cluster: LiveCluster, found: Found, tmp_path: Path) -> None:
-    backups, key = tmp_path / "backups", cluster.key("proposer")
+    backups, key = tmp_path / "backups", cluster.load_key("proposer")
     backups.mkdir()
     known = {}
-    async with cluster.client("proposer") as client:
+    async with cluster.open_client("proposer") as client:
         for number in BEFORE:
             known[number] = await create(client, number)
-        done = cluster.order("snapshot", "save", backups, "--keep", 14, via=["node-1"])
+        done = cluster.run_cluster_command("snapshot", "save", backups, "--keep", 14, via=["node-1"])
         assert done.returncode == 0, done.stderr
         frozen = at_one_moment(cluster, tmp_path / "frozen")
         for number in AFTER:
             known[number] = await create(client, number)
     cluster.kill(*cluster.nodes)
     for node in LOST:
-        shutil.rmtree(cluster.home(node))
+        shutil.rmtree(cluster.get_node_directory(node))
 
     [saved] = backups.iterdir()
     from_backup = found("--from-snapshot", str(saved))
@@ -87,7 +87,7 @@ async def test_a_cluster_that_lost_two_disks_is_restored(cluster: LiveCluster, f
     then = json.loads((found("--from-store", str(frozen), nodes=1).directory / "cluster.json").read_text())["origin"]
     assert known[BEFORE[-1]].index <= then["index"] < known[AFTER[0]].index
 
-    left = found("--from-store", str(cluster.home(SURVIVOR)), nodes=1)
+    left = found("--from-store", str(cluster.get_node_directory(SURVIVOR)), nodes=1)
     await goes_on(left, key, known, known[AFTER[-1]].index)
 
 
@@ -99,19 +99,19 @@ async def test_a_node_of_a_restored_cluster_can_be_replaced(found: Found, tmp_pa
         unpack(archive, tmp_path)
     restored = found("--from-store", str(tmp_path / "cluster" / "node-1"))
     restored.start("node-1", "node-3")
-    await restored.ready()
-    wipe(restored.home("node-2"))
+    await restored.wait_until_ready()
+    wipe(restored.get_node_directory("node-2"))
     restored.start("node-2", options=REJOIN)
 
     async def installed() -> bool:
         report = (await restored.survey()).reports.get("node-2")
-        return report is not None and report["consensus"]["last_applied"] > LEFT_OUT
+        return report is not None and report["consensus"]["last_applied"] > RESTORE_INDEX_GAP
 
     await restored.wait_for("node-2 to install a peer's state", installed)
     await replaced(restored, "node-2")
-    async with restored.client(via=["node-2"]) as client:
+    async with restored.open_client(via=["node-2"]) as client:
         assert await client.state("atlas") is not None
     restored.kill("node-1")
-    await restored.ready()
+    await restored.wait_until_ready()
     async with Client(restored.endpoints, key=Key.load(tmp_path / "cluster" / "keys" / "proposer.pem")) as client:
         await create(client, 1)

@@ -15,7 +15,7 @@ SHORT = ("retention", "set", "1s", "--allow-short", "--yes")
 
 
 async def command(cluster, *words, key="admin"):
-    return await typed(*words, *cluster.addressed(key))
+    return await typed(*words, *cluster.build_client_options(key))
 
 
 async def logged(cluster, *options):
@@ -29,7 +29,7 @@ async def assert_whole(cluster, archive, seq):
     numbers, said = await logged(cluster, "--archive", archive)
     assert numbers == list(range(1, len(numbers) + 1)) and len(numbers) > seq and not said
     cluster.stop("node-1")
-    done = swoosh("verify", cluster.home("node-1"), "--archive", archive)
+    done = swoosh("verify", cluster.get_node_directory("node-1"), "--archive", archive)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -71,7 +71,7 @@ async def test_old_records_and_tasks_move_to_the_archive_once_that_is_there(foun
     assert "and 2 tasks" in await assert_whole(cluster, archive, seq)
 
     first.unlink()
-    done = swoosh("verify", cluster.home("node-1"), "--archive", archive)
+    done = swoosh("verify", cluster.get_node_directory("node-1"), "--archive", archive)
     assert done.returncode == 1 and "are missing" in done.stdout
 
 
@@ -80,16 +80,16 @@ async def test_old_records_and_tasks_move_to_the_archive_once_that_is_there(foun
 async def test_the_next_leader_continues_the_archive(found, tmp_path, failpoint):
     cluster = await started(found(), tmp_path, SWOOSH_FAILPOINT=failpoint)
     await create(cluster, PROJECT)
-    seq, leader = await add_finished_tasks(cluster, "parser"), await cluster.ready()
+    seq, leader = await add_finished_tasks(cluster, "parser"), await cluster.wait_until_ready()
     for node in set(cluster.nodes) - {leader}:  # without the failpoint, and one at a time, so the leader stays
         cluster.stop(node)
         cluster.start(node)
-        await cluster.ready()
+        await cluster.wait_until_ready()
     assert (await command(cluster, *SHORT, "--project", PROJECT)).exit_code == 0
-    await cluster.ended(leader)
+    await cluster.wait_for_exit(leader)
     await removed(cluster, seq)
     cluster.start(leader)
-    await cluster.ready()
+    await cluster.wait_until_ready()
     await assert_whole(cluster, tmp_path, seq)
 
 
@@ -101,7 +101,7 @@ async def test_a_restored_cluster_continues_the_archive_from_its_backup(found, t
     await create(first, PROJECT)
     await command(first, *SHORT)
     await removed(first, await add_finished_tasks(first, "saved"))
-    assert first.order("snapshot", "save", backup).returncode == 0
+    assert first.run_cluster_command("snapshot", "save", backup).returncode == 0
     await removed(first, await add_finished_tasks(first, "lost", "lost-too"))
     first.stop("node-1")
 

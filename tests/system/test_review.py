@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster.chaos.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice, LineComment
 from tests.helpers.page import Up, accepted
@@ -75,7 +75,9 @@ async def test_review_goes_through_questions_and_submissions(up):
 async def test_a_pipe_gets_a_plain_patch_and_no_questions(up):
     def piped(*words):
         variables = {**os.environ, **up.variables}
-        return subprocess.run([*SWOOSH, *words], cwd=up.top, env=variables, capture_output=True, text=True, check=False)
+        return subprocess.run(
+            [*SWOOSH_COMMAND, *words], cwd=up.top, env=variables, capture_output=True, text=True, check=False
+        )
 
     first = await up.submit("lexer", {"lexer.py": "one\n", "kept.py": "kept\n"})
     async with up.board() as board:

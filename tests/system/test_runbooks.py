@@ -18,8 +18,8 @@ import pytest
 from chaos.live import LiveCluster, faults
 from chaos.live.nemesis import HOUR_MS, Nemesis
 from chaos.live.run import world
-from cluster.chaos.faults import Fault
-from cluster.chaos.plan import Do, File, Plan, Step, To
+from cluster.chaos.faults import InjectedFault
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, StoreFileKind
 from tests.docs.pages import section
 
 pytestmark = pytest.mark.extended
@@ -28,10 +28,17 @@ pytestmark = pytest.mark.extended
 class Runbook:
     """One section of a page."""
 
-    def __init__(self, title: str, cluster: LiveCluster, fault: Fault, page: str = "troubleshooting.md") -> None:
+    def __init__(
+        self, title: str, cluster: LiveCluster, fault: InjectedFault, page: str = "troubleshooting.md"
+    ) -> None:
         self._text, self._cluster = section(page, title), cluster
         endpoints, (victim, *_) = " --endpoint ".join(cluster.endpoints), fault.nodes
-        self._names = {"…": endpoints, "URL": endpoints, "node-2": victim, "node-1": str(cluster.home(victim))}
+        self._names = {
+            "…": endpoints,
+            "URL": endpoints,
+            "node-2": victim,
+            "node-1": str(cluster.get_node_directory(victim)),
+        }
         self._names |= dict.fromkeys(("admin.pem", "my-cluster/keys/admin.pem"), str(cluster.keys / "admin.pem"))
         self._names["DIRECTORY"] = str(cluster.directory)
 
@@ -56,10 +63,10 @@ class Runbook:
 @pytest.fixture
 async def nemesis(tmp_path: Path) -> AsyncIterator[Nemesis]:
     """What breaks three ready nodes."""
-    plan = Plan(why="An operator mends it.", steps=(Step(do=Do.CLOCK),))
+    plan = Plan(why="An operator mends it.", steps=(FaultStep(do=FaultKind.CLOCK),))
     async with world(plan, tmp_path) as made:
         made.cluster.start()
-        await made.cluster.ready()
+        await made.cluster.wait_until_ready()
         yield made
 
 
@@ -67,27 +74,27 @@ async def says(cluster: LiveCluster, *texts: str) -> str:
     """Wait until `swoosh status`, asked for all nodes, says all of this."""
 
     async def said() -> str | None:
-        done = await asyncio.to_thread(cluster.order, "status", key="")
+        done = await asyncio.to_thread(cluster.run_cluster_command, "status", key="")
         shown = f"{done.stdout}{done.stderr}exit {done.returncode}"
         return shown if all(text in shown for text in texts) else None
 
     return await cluster.wait_for(f"the status to say {texts}", said)
 
 
-def last_reason(cluster: LiveCluster, fault: Fault) -> str:
-    return str(json.loads(cluster.log(fault.nodes[0]).read_text().splitlines()[-1])["reason"])
+def last_reason(cluster: LiveCluster, fault: InjectedFault) -> str:
+    return str(json.loads(cluster.get_log_path(fault.nodes[0]).read_text().splitlines()[-1])["reason"])
 
 
 async def test_no_leader_and_a_port_that_is_taken(nemesis: Nemesis) -> None:
     cluster = nemesis.cluster
-    fault = await nemesis.cause(Step(do=Do.KILL, to=To.MAJORITY))
+    fault = await nemesis.cause(FaultStep(do=FaultKind.KILL, to=FaultTarget.MAJORITY))
     shown = await says(cluster, "NO MAJORITY", "cannot be reached", "connection refused", "no leader", "exit 2")
     assert ", ".join(sorted(fault.nodes)) in shown and "clock" not in shown
-    assert (await asyncio.to_thread(cluster.order, "health", key="")).returncode == 2
+    assert (await asyncio.to_thread(cluster.run_cluster_command, "health", key="")).returncode == 2
     Runbook("No leader", cluster, fault).quotes("NO MAJORITY", "cannot be reached")
     await nemesis.end(fault)
 
-    fault = await nemesis.cause(Step(do=Do.TAKE_PORT, to=To.FOLLOWER, ends_with=("UNAVAILABLE",)))
+    fault = await nemesis.cause(FaultStep(do=FaultKind.TAKE_PORT, to=FaultTarget.FOLLOWER, ends_with=("UNAVAILABLE",)))
     reason = last_reason(cluster, fault)
     assert not fault.wrong and reason.startswith("cannot listen on ") and "address already in use" in reason
     Runbook("A node does not start", cluster, fault).quotes(
@@ -97,7 +104,9 @@ async def test_no_leader_and_a_port_that_is_taken(nemesis: Nemesis) -> None:
 
 async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Nemesis) -> None:
     cluster = nemesis.cluster
-    fault = await nemesis.cause(Step(do=Do.FLIP, to=To.FOLLOWER, file=File.CURRENT, ends_with=("DAMAGED",)))
+    fault = await nemesis.cause(
+        FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=StoreFileKind.CURRENT, ends_with=("DAMAGED",))
+    )
     damaged = Runbook("A store is damaged or too old", cluster, fault)
     lost, (victim,) = Runbook("One node is lost", cluster, fault, "backup.md"), fault.nodes
     assert not fault.wrong and last_reason(cluster, fault) == "the store cannot be opened"
@@ -114,12 +123,12 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
 
 
 async def test_a_certificate_expires(nemesis: Nemesis) -> None:
-    fault = await nemesis.cause(Step(do=Do.CERTIFICATE, to=To.FOLLOWER, days=21))
+    fault = await nemesis.cause(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=21))
     book = Runbook("A certificate expires", nemesis.cluster, fault)
     await says(nemesis.cluster, "its certificate expires in 20 days: swoosh certs renew")
     book.quotes("its certificate expires in 20 days: swoosh certs renew", "certificate has expired")
     await nemesis.end(fault)
-    fault = await nemesis.cause(Step(do=Do.CERTIFICATE, to=To.FOLLOWER, days=-2))
+    fault = await nemesis.cause(FaultStep(do=FaultKind.CERTIFICATE, to=FaultTarget.FOLLOWER, days=-2))
     await says(nemesis.cluster, "cannot be reached", "certificate has expired")
     await Runbook("A certificate expires", nemesis.cluster, fault).run("swoosh certs renew")
     await says(nemesis.cluster, "faults left: 1")
@@ -127,7 +136,7 @@ async def test_a_certificate_expires(nemesis: Nemesis) -> None:
 
 async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     """An admin accepts clocks that jumped together, and again when they are set back."""
-    fault = await nemesis.cause(Step(do=Do.CLOCK, to=To.ALL, offset_ms=HOUR_MS))
+    fault = await nemesis.cause(FaultStep(do=FaultKind.CLOCK, to=FaultTarget.ALL, offset_ms=HOUR_MS))
     book = Runbook("A clock is wrong", nemesis.cluster, fault)
     await says(nemesis.cluster, "all clocks jumped 60 min ahead")
     book.quotes("all clocks jumped 60 min ahead")

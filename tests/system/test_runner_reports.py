@@ -13,8 +13,8 @@ from chaos.bench.evidence_replay import Replay
 from cluster.agents.evidence.reporting import BYTES_MAX
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.submissions.findings import passing_before_and_after
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.policy.submissions.findings import get_passing_test_counts
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
@@ -80,7 +80,7 @@ SUITES = {
 async def replay_in(atlas, check):
     root = atlas.path.with_name("work spaces")
     return Replay(
-        Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
+        WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
     )
 
 
@@ -105,7 +105,7 @@ async def test_a_skipped_test_and_a_failing_one_are_named(suite, tmp_path, monke
     examine = await project(suite, tmp_path, monkeypatch)
     skipped = await examine(*suite.skip)
     assert (skipped.findings[0].kind, skipped.findings[0].subjects) == ("tests_lost", (suite.name,)), skipped
-    assert passing_before_and_after(skipped.runs) == (2, 1)
+    assert get_passing_test_counts(skipped.runs) == (2, 1)
     assert f"({suite.name})" in (await examine("(2)", "(3)")).reason
 
 
@@ -137,7 +137,7 @@ async def test_with_a_missing_broken_or_huge_report_the_tests_are_unknown(spoil,
     examine = await project(PYTEST, tmp_path, monkeypatch)
     evidence = await examine("import pytest\n", SPOILED % spoil)
     assert [each.kind for each in evidence.findings] == [kind, "tests_changed"]
-    assert passing_before_and_after(evidence.runs) == (2, None)
+    assert get_passing_test_counts(evidence.runs) == (2, None)
 
 
 @pytest.mark.extended
@@ -155,4 +155,4 @@ async def test_a_test_that_fails_once_by_chance_blames_nobody(failing_run, kinds
     evidence = await (await replay_in(atlas, PYTEST.check)).examine(base, commit)
     assert [each.kind for each in evidence.findings] == kinds
     assert [each.outcome for each in evidence.runs].count("flaky") == 1
-    assert passing_before_and_after(evidence.runs) == (1, 2)
+    assert get_passing_test_counts(evidence.runs) == (1, 2)

@@ -39,14 +39,14 @@ async def guarded(found: Found, careless: None) -> LiveCluster:
     text = (home / "swoosh.toml").read_text()
     (home / "swoosh.toml").write_text(text.replace("[http]\n", '[http]\nread_tokens = "tokens.age"\n'))
     cluster.start()
-    await cluster.up(NODE)
+    await cluster.wait_until_up(NODE)
     return cluster
 
 
 def needles(cluster: LiveCluster) -> dict[str, bytes]:
     """All secrets that must not be found, by kind."""
     home = cluster.directory / NODE
-    settings = config.load(home / "swoosh.toml", {})
+    settings = config.load_config(home / "swoosh.toml", {})
 
     def middle(pem: bytes) -> bytes:
         return pem.splitlines()[1][8:56]
@@ -55,8 +55,8 @@ def needles(cluster: LiveCluster) -> dict[str, bytes]:
     return {
         "token": CANARY.encode(),
         "identity": identity,
-        "key of the certificate": middle(settings.credentials().key),
-        "signing key": middle(settings.vault.open(settings.key_path)),
+        "key of the certificate": middle(settings.load_peer_credentials().key),
+        "signing key": middle(settings.vault.decrypt_file(settings.key_path)),
     }
 
 
@@ -68,7 +68,7 @@ def haystack(cluster: LiveCluster) -> Iterator[tuple[Path, bytes]]:
 
 
 async def test_answers_logs_and_files_of_a_node_contain_no_secret(guarded: LiveCluster) -> None:
-    async with guarded.client("proposer") as client:
+    async with guarded.open_client("proposer") as client:
         assert await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="p", decided_on="genesis")
     said = b""
     async with aiohttp.ClientSession(guarded.endpoints[0]) as session:
@@ -79,7 +79,7 @@ async def test_answers_logs_and_files_of_a_node_contain_no_secret(guarded: LiveC
         async with session.post("/transition", data=b"{", headers={"Authorization": f"Bearer {CANARY}"}) as reply:
             said += await reply.read()
     out = guarded.directory / "bundle"
-    done = guarded.order("debug", "bundle", "--file", guarded.log(NODE), "--out", out, key="")
+    done = guarded.run_cluster_command("debug", "bundle", "--file", guarded.get_log_path(NODE), "--out", out, key="")
     assert done.returncode == 0, done.stderr
     said += gzip.decompress(out.read_bytes())
     [pid] = guarded.pids
@@ -96,5 +96,5 @@ async def test_a_crashed_node_leaves_no_core_dump(guarded: LiveCluster) -> None:
     assert next(line for line in limits.splitlines() if line.startswith("Max core")).split()[4:6] == ["0", "0"]
     assert os.stat(f"/proc/{pid}/environ").st_uid == 0, "the memory of a process that cannot be dumped is root's"
     os.kill(pid, signal.SIGABRT)
-    await guarded.ended(NODE)
+    await guarded.wait_for_exit(NODE)
     assert [path for path, data in haystack(guarded) if data[:4] == b"\x7fELF"] == []

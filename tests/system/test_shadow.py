@@ -56,7 +56,7 @@ async def until(read: Callable[[], Awaitable[Any]], holds: Callable[[Any], bool]
 @pytest.mark.extended
 async def test_copies_are_compared_and_callers_of_whoosh_never_notice(cluster: LiveCluster, legacy: Legacy) -> None:
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     async with aiohttp.ClientSession() as session:
 
         async def post(path: str, **said: Any) -> int:
@@ -87,7 +87,7 @@ async def test_copies_are_compared_and_callers_of_whoosh_never_notice(cluster: L
         again = await asyncio.to_thread(cluster.swoosh, *command)
         assert json.loads(again.stdout) == [], "nothing is made twice"
 
-        cluster.kill(await cluster.ready())
+        cluster.kill(await cluster.wait_until_ready())
         async with session.patch(f"{legacy.behind}/control", json={"plant": ["lost"]}) as reply:
             assert reply.status == 200
         assert await post("/councils/atlas/claims", agent_id="bob", role_name="builder") == 201

@@ -11,10 +11,10 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from chaos.live import Program, free_port, legacy
+from chaos.live import BackgroundProgram, find_free_port, legacy
 from chaos.live.failover import tried
 from chaos.live.legacy import Ask, Crowd
-from cluster.chaos.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client.shim import Shim
 from swoosh.hlc import HLC
 from tests.system.conftest import Found, Start
@@ -32,16 +32,16 @@ def wish(caller: str, number: int) -> Ask:
 @pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_old_callers_do_not_notice_a_killed_leader(found: Found, start: Start, tmp_path: Path) -> None:
-    cluster, port = found("--insecure-signers", "--windows", "tidal:60"), free_port()
+    cluster, port = found("--insecure-signers", "--windows", "tidal:60"), find_free_port()
     cluster.start(environment={"SWOOSH_PROJECTS_PER_SIGNER": "0"})
-    await cluster.ready()
-    command = (*SWOOSH, "shim", "--listen", f"127.0.0.1:{port}", *cluster.addressed())
-    shim = start(Program(tmp_path / "shim.log", *command, ports=[port]))
+    await cluster.wait_until_ready()
+    command = (*SWOOSH_COMMAND, "shim", "--listen", f"127.0.0.1:{port}", *cluster.build_client_options())
+    shim = start(BackgroundProgram(tmp_path / "shim.log", *command, ports=[port]))
     crowd = Crowd(f"http://127.0.0.1:{port}", wish, 8)
     result = await tried(cluster, crowd, "kill", 1)
     assert result.violations == () and result.calls > 50
 
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         records = [record for call in crowd.calls async for record in client.wal(call.ask.project)]
     created = [record for record in records if record["transition_name"] == "PROJECT_CREATED"]
     assert all(record["idem_key"].startswith("shim:") for record in created)
@@ -54,4 +54,4 @@ async def test_old_callers_do_not_notice_a_killed_leader(found: Found, start: St
         session.post(cluster.endpoints[0] + ask.path, data=ask.body, headers=ask.headers) as answer,
     ):
         assert (await answer.json())["duplicate"] is True, "the same words, by the middleware, are the same operation"
-    assert shim.end() == 0, shim.said()
+    assert shim.signal_and_wait() == 0, shim.read_log()

@@ -11,9 +11,9 @@ from chaos.live import LiveCluster, rehearsal
 from chaos.live.beats import SCORE, conduct
 from chaos.live.run import world
 from chaos.power import scenario as power
-from cluster.chaos.plan import Do, Plan, Step
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import Ending
+from cluster.chaos.plan import FaultKind, FaultStep, Plan
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import RunVerdict
 from tests.helpers.needs import needs
 
 pytestmark = pytest.mark.extended
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.extended
 async def test_real_nodes_keep_the_windows_of_a_real_broker(tmp_path: Path) -> None:
     """Slow enough for a busy machine: a turn of the loop before, between and after the two faults."""
     result = await conduct(24, SCORE._replace(tempo_bpm=75.0, bar=2), tmp_path)
-    assert result.ending is Ending.HELD and result.beats >= 24, result
+    assert result.ending is RunVerdict.HELD and result.beats >= 24, result
     assert result.accepted["reverb"] >= 6 and result.leaders >= 2
 
 
@@ -32,7 +32,7 @@ async def test_real_nodes_keep_the_windows_of_a_real_broker(tmp_path: Path) -> N
 async def test_the_source_of_beats_ends_with_its_run(tmp_path: Path) -> None:
     """Otherwise the loop may end before its connection is closed."""
     before = asyncio.all_tasks()
-    async with world(Plan(why="It has a broker.", steps=(Step(do=Do.STOP_BROKER),)), tmp_path):
+    async with world(Plan(why="It has a broker.", steps=(FaultStep(do=FaultKind.STOP_BROKER),)), tmp_path):
         assert asyncio.all_tasks() > before
     assert asyncio.all_tasks() == before
 
@@ -42,10 +42,10 @@ async def test_what_was_acknowledged_survives_lost_power(tmp_path: Path) -> None
     cluster = LiveCluster.create(tmp_path / "cluster", nodes=1)
     try:
         steps = await power.record(cluster, tmp_path, "ext4", 8.0)
-    except Unfit as error:
+    except UnsupportedOnMachine as error:
         pytest.skip(str(error))
-    assert await power.lose(cluster, tmp_path, steps, 8, "1", lying=False) is Ending.HELD
-    assert await power.lose(cluster, tmp_path, steps, 4, "1", lying=True) is Ending.VIOLATED
+    assert await power.lose(cluster, tmp_path, steps, 8, "1", lying=False) is RunVerdict.HELD
+    assert await power.lose(cluster, tmp_path, steps, 4, "1", lying=True) is RunVerdict.VIOLATED
 
 
 @pytest.mark.timeout(600)

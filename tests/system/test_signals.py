@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import free_base_port
+from chaos.live import find_free_base_port
 from tests.helpers.signals import handles
 
 BIN = Path(sys.executable).parent
@@ -77,7 +77,7 @@ def terminals(request: pytest.FixtureRequest) -> bool:
 def programs(terminals: bool, tmp_path: Path) -> Iterator[Started]:
     """All of them at once, each in a session of its own, with our end of its terminal. They handle SIGTERM by now."""
     started = {}
-    for port, (program, command) in enumerate(PROGRAMS.items(), free_base_port(len(PROGRAMS)) + 1):
+    for port, (program, command) in enumerate(PROGRAMS.items(), find_free_base_port(len(PROGRAMS)) + 1):
         name, *arguments = command.format(port=port).split()
         ours, theirs = pty.openpty() if terminals else os.pipe()
         process = subprocess.Popen(
@@ -125,7 +125,7 @@ def test_only_the_end_of_its_terminal_ends_a_program(programs: Started, terminal
     "program", [pytest.param(each, marks=() if each == "serve" else pytest.mark.extended) for each in GREETINGS]
 )
 def test_a_program_stops_in_order_as_soon_as_it_says_that_it_serves(program: str, tmp_path: Path) -> None:
-    port = free_base_port(1) + 1
+    port = find_free_base_port(1) + 1
     name, *arguments = PROGRAMS[program].format(port=port).split()
     command = [sys.executable, "-c", IMPATIENT, GREETINGS[program], str(BIN / name), *arguments]
     ended = subprocess.run(

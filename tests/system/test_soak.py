@@ -12,7 +12,7 @@ from chaos import output
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
 from chaos.soak import scenario, visitors
 from cluster.chaos.checker import recording
-from cluster.chaos.result import Ending, Run, judge
+from cluster.chaos.result import ChaosRun, RunVerdict, judge_run
 
 TASKS = 2
 
@@ -35,7 +35,7 @@ async def test_agents_work_until_a_soak_breaks_off_and_their_steps_are_judged(
     monkeypatch.setattr(scenario, "steps", list)
     monkeypatch.setattr(scenario, "_deal", break_off)
     monkeypatch.setattr(output, "OUT", tmp_path)
-    assert await scenario.conduct(1, 0, tmp_path, proxies=True) is not Ending.HELD
+    assert await scenario.conduct(1, 0, tmp_path, proxies=True) is not RunVerdict.HELD
 
     result = judged_again(tmp_path)
     assert result.wrong == [] and "the run's own code failed: OSError('no loop device')" in result.thin
@@ -43,10 +43,10 @@ async def test_agents_work_until_a_soak_breaks_off_and_their_steps_are_judged(
     page = (tmp_path / "chaos/soak-0.html").read_text()
     assert all(words in page for words in ("waiting for a step", "callers of WHOOSH", "in break_off"))
 
-    run = msgspec.json.decode((tmp_path / RUN).read_bytes(), type=Run)
+    run = msgspec.json.decode((tmp_path / RUN).read_bytes(), type=ChaosRun)
     without_tasks = {
         node: {**dump, visitors.BOARD: dump[visitors.BOARD].splitlines()[0]}
-        for node, dump in recording.kept(tmp_path / RECORDS).items()
+        for node, dump in recording.read_dumps(tmp_path / RECORDS).items()
     }
-    wrong = judge(run, recording.history(tmp_path / HISTORY), without_tasks).wrong
+    wrong = judge_run(run, recording.read_history(tmp_path / HISTORY), without_tasks).wrong
     assert wrong[0].startswith("board: acknowledged and lost")

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program
+from chaos.live import BackgroundProgram
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import own_loopback
@@ -51,9 +51,9 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
     subprocess.run(["make", "install"], cwd=ROOT, env=here, check=True)
     with own_loopback("start") as network, ExitStack() as terminals:
 
-        def typed(text: str) -> Program:
+        def typed(text: str) -> BackgroundProgram:
             """Type a block in a terminal of its own, which ends with Ctrl-C."""
-            shell = Program(tmp_path / "said", *(network or []), "sh", "-euc", text, variables=variables)
+            shell = BackgroundProgram(tmp_path / "said", *(network or []), "sh", "-euc", text, variables=variables)
             terminals.callback(shell.close)
             shell.start()
             terminals.callback(shell.interrupt)
@@ -62,9 +62,9 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
         subprocess.run([*(network or []), "sh", "-euc", DOCTOR], env=variables, check=True)
         up = typed(UP)
         for task in ("version", "readme", "add-a-license"):
-            up.until_said(rf"{task} is merged as", DEADLINE)
+            up.wait_for_log_pattern(rf"{task} is merged as", DEADLINE)
         report = subprocess.check_output([*(network or []), "sh", "-euc", REPORT], env=variables, text=True)
-        assert not missing(UP_SHOWS, up.said()), up.said()
+        assert not missing(UP_SHOWS, up.read_log()), up.read_log()
         assert not missing(REPORT_SHOWS, report), report
     before = atlas.git("log", "--format=%s", "-1")
     assert (before, atlas.git("status", "--porcelain")) == ("a story", ""), "nothing changes under a person's hands"

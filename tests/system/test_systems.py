@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from chaos.live import free_port, swoosh
-from cluster.network.ports import is_taken
+from chaos.live import find_free_port, swoosh
+from cluster.network.ports import is_port_in_use
 from tests.helpers import macos
 from tests.helpers.gits import Repository
 
@@ -17,14 +17,14 @@ from tests.helpers.gits import Repository
 def test_work_is_merged_and_cleaned_and_a_kill_ends_node_and_check(start, tmp_path, monkeypatch):
     for name, value in macos.variables(tmp_path).items():
         monkeypatch.setenv(name, value)
-    top, pipe, port = tmp_path / "atlas", tmp_path / "pipe", free_port()
+    top, pipe, port = tmp_path / "atlas", tmp_path / "pipe", find_free_port()
     Repository(top).commit({"PLAN.md": "- [ ] Quick {#quick}\n- [ ] Slow {#slow after=quick}\n"})
     os.mkfifo(pipe)
     check = f"if test -e slow; then sleep 600 > {pipe} & wait; fi"
     up = start("up", "--tasks", "PLAN.md", "--port", port, "--approvals", 0, "--check", check, cwd=top)
-    up.until_said("Ctrl-C")
+    up.wait_for_log_pattern("Ctrl-C")
     assert start("agent", "--once", "--", "touch", "quick", cwd=top).wait() == 0
-    up.until_said("quick is merged")
+    up.wait_for_log_pattern("quick is merged")
     assert start("agent", "--once", "--", "touch", "slow", cwd=top).wait() == 0
 
     with pipe.open() as held_by_check:
@@ -35,6 +35,6 @@ def test_work_is_merged_and_cleaned_and_a_kill_ends_node_and_check(start, tmp_pa
         os.kill(int((top / ".git" / "swoosh" / "lock").read_text()), signal.SIGKILL)
         assert held_by_check.read() == ""
 
-    while is_taken(("127.0.0.1", port)):  # by the node
+    while is_port_in_use(("127.0.0.1", port)):  # by the node
         time.sleep(0.05)
-    start("up", "--check", "true", cwd=top).until_said("slow is merged")
+    start("up", "--check", "true", cwd=top).wait_for_log_pattern("slow is merged")

@@ -9,8 +9,8 @@ import signal
 
 import pytest
 
-from cluster.agents.policy.merging.target import TARGET
-from cluster.chaos.programs import SWOOSH
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.chaos.programs import SWOOSH_COMMAND
 from tests.helpers.terminal import typed
 from tests.system.reverting import revert, story
 
@@ -38,7 +38,7 @@ async def result(*words):
 
 async def test_taken_work_is_verified_in_a_clone_and_can_be_reverted(story, atlas, monkeypatch):
     taken = await result("take")
-    assert (taken["check"], atlas.git("diff", TARGET)) == ("passed_in_queue", "")
+    assert (taken["check"], atlas.git("diff", DEFAULT_TARGET_BRANCH)) == ("passed_in_queue", "")
     assert atlas.git("log", "--format=%an: %s", "-3").splitlines() == [f"Pat: Write {each}" for each in "cba"]
     await story.merge()
     await revert(story, "b")
@@ -55,7 +55,7 @@ async def test_taken_work_is_verified_in_a_clone_and_can_be_reverted(story, atla
 
 @pytest.mark.extended
 async def test_a_squash_by_hand_and_taking_again_after_an_undo(story, atlas):
-    atlas.git("merge", "--squash", f"{TARGET}~2")
+    atlas.git("merge", "--squash", f"{DEFAULT_TARGET_BRANCH}~2")
     atlas.git("commit", "-m", "My words")
     assert len((await result("audit", "--strict", "HEAD~..HEAD"))["changes"]) == 1
     taken = await result("take", "c")
@@ -65,14 +65,14 @@ async def test_a_squash_by_hand_and_taking_again_after_an_undo(story, atlas):
     assert "--again" in (await typed("take", "--dry-run")).stderr
     assert sorted(each["task"] for each in (await result("take", "--again"))["commits"]) == ["b", "c"]
     await story.merge()
-    assert not atlas.git("diff", TARGET) and not (await result("take", "--again"))["commits"]
+    assert not atlas.git("diff", DEFAULT_TARGET_BRANCH) and not (await result("take", "--again"))["commits"]
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGKILL])
 async def test_a_kill_in_the_middle_changes_nothing(story, atlas, how):
     await story.rules("sleep 600")
-    program = await asyncio.create_subprocess_exec(*SWOOSH, "take", stderr=asyncio.subprocess.PIPE)
+    program = await asyncio.create_subprocess_exec(*SWOOSH_COMMAND, "take", stderr=asyncio.subprocess.PIPE)
     await program.stderr.readuntil(b"never checked together")
     program.send_signal(how)
     await program.communicate()
@@ -90,7 +90,7 @@ async def test_a_key_can_ask_for_its_passphrase(atlas, tmp_path, monkeypatch):
     atlas.git("config", "user.signingKey", str(tmp_path / "key"))
     own, theirs = pty.openpty()
     with os.fdopen(own, "r+b", buffering=0) as terminal:
-        words = ("setsid", "--ctty", *SWOOSH, "take", "a", "--gpg-sign")
+        words = ("setsid", "--ctty", *SWOOSH_COMMAND, "take", "a", "--gpg-sign")
         program = await asyncio.create_subprocess_exec(*words, stdin=theirs, stdout=theirs, stderr=theirs)
         os.close(theirs)
         screen = b""

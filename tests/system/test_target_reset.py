@@ -6,8 +6,8 @@ import pytest
 
 from cluster.agents.home import find_home
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.tasks.revert import source_for
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.tasks.revert import build_revert_source
 from cluster.agents.target_branch.policy.reset import backup_branch, describe_reset
 from cluster.agents.target_branch.reset import TargetResetter
 from tests.helpers.merging import Story, sure
@@ -23,7 +23,7 @@ async def story(tmp_path, monkeypatch):
     for name in "abc":
         await made.work(name, {name: "text"})
     await made.merge()
-    made.tip = made.atlas.git("rev-parse", TARGET)
+    made.tip = made.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     return made
 
 
@@ -42,7 +42,7 @@ async def reset(story, revision=None, **how):
 async def test_the_lost_tasks_are_reopened_and_the_merger_leaves_the_target_there(story):
     sure(await story.board().add([{"id": "d", "title": "Use c", "after": ["c"]}]))
     assert (await planned(story))[1] is None
-    resetter, plan = await planned(story, f"{TARGET}~2")
+    resetter, plan = await planned(story, f"{DEFAULT_TARGET_BRANCH}~2")
     told = "\n".join(describe_reset(plan, await story.tasks()))
     assert "2 merged tasks, to be reopened" in told and "wait for them again: d." in told and "inside a batch" in told
 
@@ -54,10 +54,12 @@ async def test_the_lost_tasks_are_reopened_and_the_merger_leaves_the_target_ther
 
 
 async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
-    foreign = story.atlas.git("commit-tree", f"{TARGET}^{{tree}}", "-p", TARGET, "-m", "By hand")
-    story.atlas.git("branch", "-f", TARGET, foreign)
+    foreign = story.atlas.git(
+        "commit-tree", f"{DEFAULT_TARGET_BRANCH}^{{tree}}", "-p", DEFAULT_TARGET_BRANCH, "-m", "By hand"
+    )
+    story.atlas.git("branch", "-f", DEFAULT_TARGET_BRANCH, foreign)
     await story.merge()
-    story.atlas.git("branch", "-f", TARGET, "main")
+    story.atlas.git("branch", "-f", DEFAULT_TARGET_BRANCH, "main")
     plan = await reset(story, drop=True)
     await story.merge()
     assert (plan.dropped, [each.id for each in plan.commits]) == (("a", "b", "c"), [foreign])
@@ -67,18 +69,20 @@ async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
 
 async def test_an_unfinished_revert_of_a_lost_task_is_dropped(story):
     tasks = await story.tasks()
-    reverts = [{"id": f"revert-{name}", "title": "Revert", "source": source_for(name, tasks[name])} for name in "ac"]
+    reverts = [
+        {"id": f"revert-{name}", "title": "Revert", "source": build_revert_source(name, tasks[name])} for name in "ac"
+    ]
     sure(await story.board().add(reverts))
-    await reset(story, f"{TARGET}~1")
+    await reset(story, f"{DEFAULT_TARGET_BRANCH}~1")
     states = await story.states()
     assert (states["c"], states["revert-c"], states["revert-a"]) == ("OPEN", "DROPPED", "OPEN")
 
 
 async def test_both_tips_of_a_diverged_target_are_kept_on_the_shared_remote(story):
-    foreign = story.atlas.git("commit-tree", "main^{tree}", "-p", f"{TARGET}~1", "-m", "By hand")
+    foreign = story.atlas.git("commit-tree", "main^{tree}", "-p", f"{DEFAULT_TARGET_BRANCH}~1", "-m", "By hand")
     clone = story.clone("clone", "--no-checkout")
-    story.atlas.git("branch", "-f", TARGET, foreign)
-    plan = await reset(story, f"{TARGET}~2", where=clone)
+    story.atlas.git("branch", "-f", DEFAULT_TARGET_BRANCH, foreign)
+    plan = await reset(story, f"{DEFAULT_TARGET_BRANCH}~2", where=clone)
     assert (plan.reopened, story.merges()) == (("b", "c"), ["a"])
     kept = story.atlas.git("for-each-ref", "--format=%(objectname)", "refs/heads/swoosh/discarded").split()
     assert set(kept) == {story.tip, foreign} == set((await story.queue()).discarded)
@@ -86,8 +90,8 @@ async def test_both_tips_of_a_diverged_target_are_kept_on_the_shared_remote(stor
 
 async def test_what_cannot_stand_is_refused_before_anything_changes(story):
     side = story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "Elsewhere")
-    story.atlas.git("merge", "--quiet", f"{TARGET}~2")
-    story.atlas.git("switch", "--quiet", TARGET)
+    story.atlas.git("merge", "--quiet", f"{DEFAULT_TARGET_BRANCH}~2")
+    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     for revision, why in (
         ("nowhere", "there is no commit nowhere"),
         (side, "a reset only goes back"),
@@ -135,9 +139,9 @@ async def test_more_tasks_than_fit_into_one_step_are_named(story):
 
 
 async def test_a_recorded_commit_that_is_nowhere_can_be_given_up(story):
-    sure(await story.board().target_moved(TARGET, "1" * 40, previous=story.tip))
-    story.atlas.git("branch", "-f", TARGET, f"{TARGET}~1")
+    sure(await story.board().target_moved(DEFAULT_TARGET_BRANCH, "1" * 40, previous=story.tip))
+    story.atlas.git("branch", "-f", DEFAULT_TARGET_BRANCH, f"{DEFAULT_TARGET_BRANCH}~1")
     plan = await reset(story)
     await story.merge()
     assert (plan.reopened, plan.backups, story.merges()) == (("c",), {}, ["a", "b"])
-    assert (await story.queue()).commit == story.atlas.git("rev-parse", TARGET)
+    assert (await story.queue()).commit == story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)

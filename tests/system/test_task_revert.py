@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status import task_wording
 from cluster.agents.revert.reverter import RevertState
 from tests.helpers.merging import sure
@@ -15,14 +15,14 @@ __all__ = ["story"]
 
 
 def files(story):
-    return set(story.atlas.git("ls-tree", "--name-only", TARGET).split()) - {"readme", "check"}
+    return set(story.atlas.git("ls-tree", "--name-only", DEFAULT_TARGET_BRANCH).split()) - {"readme", "check"}
 
 
 async def test_a_revert_from_another_clone_is_checked_and_merged_once(story):
     await story.work("a", {"a": "text"})
     sure(await story.board().add([{"id": "b", "title": "Use a", "after": ["a"]}]))
     await story.merge()
-    await story.work("b", {"b": "text"}, after=TARGET)
+    await story.work("b", {"b": "text"}, after=DEFAULT_TARGET_BRANCH)
     await story.merge()
     clone = story.clone("clone", "--no-checkout")
     assert [(await revert(story, "a", where=clone)).state for _ in range(2)] == [RevertState.QUEUED] * 2
@@ -33,10 +33,10 @@ async def test_a_revert_from_another_clone_is_checked_and_merged_once(story):
     assert (files(story), story.merges()) == ({"b"}, ["a", "b", "revert-a"])
     board = await story.board().read()
     assert board.tasks["revert-a"].checks[0].passed
-    assert any(line.startswith("Reverted by task revert-a") for line in task_wording.details("a", board))
+    assert any(line.startswith("Reverted by task revert-a") for line in task_wording.format_task_details("a", board))
 
     sure(await story.board().reopen("a", "once more"))
-    await story.work("a", {"a": "better"}, after=TARGET)
+    await story.work("a", {"a": "better"}, after=DEFAULT_TARGET_BRANCH)
     await story.merge()
     assert (await revert(story, "a")).task == "revert-a-2"
 
@@ -65,7 +65,7 @@ async def test_a_revert_without_a_sandbox_says_so(story, monkeypatch):
     async def why_unavailable():
         return "bubblewrap is not installed"
 
-    monkeypatch.setattr("cluster.agents.workspace.sandbox._why_unavailable", why_unavailable)
+    monkeypatch.setattr("cluster.agents.workspace.sandbox._diagnose_bubblewrap", why_unavailable)
     await story.work("a", {"a": "text"})
     await story.merge()
     monkeypatch.chdir(story.atlas.path)
@@ -103,7 +103,7 @@ async def test_a_revert_that_was_killed_goes_on(story, monkeypatch, step):
 
 async def test_a_revert_that_conflicts_is_left_to_an_agent(story):
     for name in "ab":
-        await story.work(name, {"readme": f"{name}\n"}, after=TARGET if name == "b" else "")
+        await story.work(name, {"readme": f"{name}\n"}, after=DEFAULT_TARGET_BRANCH if name == "b" else "")
         await story.merge()
     result = await revert(story, "a")
     task = (await story.tasks())["revert-a"]

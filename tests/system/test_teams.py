@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from chaos.live import free_port, swoosh
+from chaos.live import find_free_port, swoosh
 from tests.helpers.gits import Repository
 from tests.system.team_machines import HOST, PAGE, Machine, status_of
 
@@ -18,7 +18,7 @@ INVITE, JOIN, INVITE_MACHINE, REVOKE = re.findall(r"```sh\n(.*?)```", PAGE, re.D
 @pytest.mark.timeout(400)
 def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
     pat, grace, box = (Machine(tmp_path / name, start) for name in ("pat", "grace", "box"))
-    atlas, remote, port = Repository(pat.clone), tmp_path / "atlas.git", free_port()
+    atlas, remote, port = Repository(pat.clone), tmp_path / "atlas.git", find_free_port()
     atlas.commit({"readme": "hello\n"})
     atlas.git("clone", "--quiet", "--bare", ".", str(remote))
     atlas.git("remote", "add", "origin", remote.as_uri())
@@ -33,14 +33,17 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
         pat.does("swoosh task add --id two 'The second' --after one")
         clone = JOIN.splitlines()[0].replace("git@forge.example:team/atlas.git", remote.as_uri())
         hers = grace.starts(f"{clone}\nexec {command} --count 1")
-        hers.until_said("two is merged as")
+        hers.wait_for_log_pattern("two is merged as")
         assert f'@{HOST}:{port}"]' in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text(), "with a pin"
 
         machine_command = pat.does(INVITE_MACHINE).strip()
         pat.does("swoosh task add --id three 'The third' --label box")
         its = box.starts(f"exec {machine_command} --count 1 --label box --tries 9")
-        its.until_said("three is merged as")
-        assert "may only run agents" in its.said() and "options for tasks, rules and budgets are ignored" in its.said()
+        its.wait_for_log_pattern("three is merged as")
+        assert (
+            "may only run agents" in its.read_log()
+            and "options for tasks, rules and budgets are ignored" in its.read_log()
+        )
         assert its.interrupt() == 0 and box.types("swoosh task drop three").returncode == 1
 
         audit = json.loads(pat.does("git fetch -q; swoosh audit -o json --approvals 1 origin/swoosh/merged"))
@@ -49,7 +52,7 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
 
         listed = pat.does(REVOKE)
         assert "claude-review-1-grace" in listed and "invitation" not in listed
-        assert hers.wait(120) == 1 and "the key of grace was revoked" in hers.said()
+        assert hers.wait(120) == 1 and "the key of grace was revoked" in hers.read_log()
         assert "the key of grace was revoked" in grace.types("swoosh tasks").stderr
         assert "three" in box.does("swoosh tasks -o json")
     finally:
@@ -66,18 +69,20 @@ async def test_a_colleague_merges_alone_on_servers_whose_reads_need_a_token(foun
     cluster, atlas, grace = found(nodes=1), Repository(tmp_path / "atlas"), Machine(tmp_path / "grace", start)
     atlas.commit({"PLAN.md": "- [ ] One {#one}\n"})
     cluster.start(environment={"SWOOSH_HTTP_READERS": "keys"})
-    await cluster.ready()
-    async with cluster.client("operator") as operator:
+    await cluster.wait_until_ready()
+    async with cluster.open_client("operator") as operator:
         await operator.propose(
             "PROJECT_CREATED", project="atlas", inputs={"brief": "b", "repository": atlas.path.as_uri()}
         )
-    as_admin = ("--key", cluster.keys / "admin.pem", *cluster.addressed())
+    as_admin = ("--key", cluster.keys / "admin.pem", *cluster.build_client_options())
     assert "--token-file" in swoosh("invite", "grace", "--project", "atlas", *as_admin).stderr
     (tmp_path / "token").write_text(swoosh("identity", "token", *as_admin).stdout)
     command = swoosh("invite", "grace", "--project", "atlas", "--token-file", tmp_path / "token", *as_admin).stdout
 
     grace.does(f"{command.strip()} --count 1 --tasks {atlas.path / 'PLAN.md'} --until-done")
-    audit = swoosh("audit", "--trust", cluster.key("admin").principal, "--approvals", 1, "-o", "json", cwd=atlas.path)
+    audit = swoosh(
+        "audit", "--trust", cluster.load_key("admin").principal, "--approvals", 1, "-o", "json", cwd=atlas.path
+    )
     (merge,) = json.loads(audit.stdout)["merges"]
     assert audit.returncode == 0 and merge["merger"]["name"] == "grace"
 

@@ -12,8 +12,8 @@ import pytest
 from chaos.live import swoosh
 from chaos.live.outside import Haproxy
 from cluster import config
-from cluster.cli.keys import replace
-from cluster.cli.replace_authority import FILES
+from cluster.cli.keys import replace_file_keeping_owner
+from cluster.cli.replace_authority import CERTIFICATE_FILES
 from cluster.security import tls
 from swoosh.client import Accepted, Client
 from tests.helpers.caller_tls import Authority
@@ -32,10 +32,10 @@ async def test_callers_and_haproxy_reach_nodes_that_refuse_plain_http(found, tmp
             "SWOOSH_HTTP_TLS_KEY": str(authority.key),
         }
     )
-    await cluster.ready()
+    await cluster.wait_until_ready()
     for file in cluster.directory.glob("*/swoosh.toml"):
         keys = 'tls_certificate = "overridden"\ntls_key = "overridden"\nplain_http = "nobody"\n'
-        replace(file, file.read_text().replace("[http]\n", f"[http]\n{keys}").encode())
+        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"[http]\n{keys}").encode())
 
     async def all_refuse():
         return not (await cluster.survey()).reports or None
@@ -47,7 +47,7 @@ async def test_callers_and_haproxy_reach_nodes_that_refuse_plain_http(found, tmp
     with closing(Haproxy.of_nodes(tmp_path, cluster.endpoints, **trusting)) as balancer:
         balancer.start()
         for name, endpoints in (("direct", secure), ("balanced", [balancer.url])):
-            async with Client(endpoints, key=cluster.key("proposer"), ca_file=authority.file) as client:
+            async with Client(endpoints, key=cluster.load_key("proposer"), ca_file=authority.file) as client:
                 assert isinstance(
                     await client.propose("PROJECT_CREATED", project=name, inputs={"brief": "b"}), Accepted
                 )
@@ -68,13 +68,13 @@ async def asks(settings, context):
 async def test_the_authority_is_replaced_under_writes_on_nodes_that_run_elsewhere(cluster, tmp_path):
     workstation = tmp_path / "workstation"
     shutil.copytree(cluster.directory, workstation, ignore=shutil.ignore_patterns("store*", "age.key", "ca.key"))
-    settings = [config.load(cluster.home(node) / "swoosh.toml") for node in cluster.nodes]
-    old = tls.client_context(settings[0].credentials(), tls.HTTP_PROTOCOL)
+    settings = [config.load_config(cluster.get_node_directory(node) / "swoosh.toml") for node in cluster.nodes]
+    old = tls.create_client_context(settings[0].load_peer_credentials(), tls.HTTP_ALPN_PROTOCOL)
     old.check_hostname, old.verify_mode = False, ssl.CERT_NONE  # so that only the nodes can refuse
     outcomes, pids = [], cluster.pids
 
     async def write():
-        async with cluster.client("proposer") as client:
+        async with cluster.open_client("proposer") as client:
             for number in itertools.count():
                 outcomes.append(await client.propose("PROJECT_CREATED", project=f"p{number}", inputs={"brief": "b"}))
                 await asyncio.sleep(0.2)
@@ -83,12 +83,12 @@ async def test_the_authority_is_replaced_under_writes_on_nodes_that_run_elsewher
         return await asyncio.to_thread(swoosh, "certs", "replace-authority", workstation, "--wait", wait, "-o", "json")
 
     def copy(*nodes):
-        for node, name in itertools.product(nodes, FILES):
-            shutil.copyfile(workstation / node / name, cluster.home(node) / name)
+        for node, name in itertools.product(nodes, CERTIFICATE_FILES):
+            shutil.copyfile(workstation / node / name, cluster.get_node_directory(node) / name)
 
     async def all_report(check):
         async def reported():
-            async with cluster.client() as client:
+            async with cluster.open_client() as client:
                 trusts = [row["trust"] for row in (await client.get("/members"))["members"]]
             return all(trust and check(trust) for trust in trusts) or None
 
@@ -119,7 +119,7 @@ async def test_the_authority_is_replaced_under_writes_on_nodes_that_run_elsewher
             assert reader.at_eof() or reader.exception(), "the old authority's connection is closed"
             stream.transport.abort()
         assert [await asks(each, old) for each in settings] == [None] * 3
-        await cluster.ready()
+        await cluster.wait_until_ready()
     finally:
         writer.cancel()
         await asyncio.wait([writer])
@@ -127,13 +127,13 @@ async def test_the_authority_is_replaced_under_writes_on_nodes_that_run_elsewher
     new = json.loads(last.stdout)["authority"]
     await all_report(lambda trust: trust == {"authorities": [new], "issuer": new})
     cluster.stop("node-2")
-    assert swoosh("certs", "renew", cluster.home("node-2"), "--authority", workstation).returncode == 0
+    assert swoosh("certs", "renew", cluster.get_node_directory("node-2"), "--authority", workstation).returncode == 0
     cluster.start("node-2")
-    await cluster.ready()
+    await cluster.wait_until_ready()
 
 
 async def cluster_trust(cluster):
-    async with cluster.client() as client:
+    async with cluster.open_client() as client:
         return (await client.get("/members"))["members"][0]["trust"]
 
 
@@ -141,8 +141,8 @@ async def test_a_stopped_node_is_left_out_and_returns_with_its_new_files(cluster
     command = ("certs", "replace-authority", cluster.directory, "--stopped", "node-3")
     assert "node-3 is running" in swoosh(*command).stderr
     cluster.stop("node-3")
-    await cluster.ready()
+    await cluster.wait_until_ready()
     done = swoosh(*command)
     assert done.returncode == 0 and "Before you start node-3" in done.stderr, done.stderr
     cluster.start("node-3")
-    await cluster.ready()
+    await cluster.wait_until_ready()

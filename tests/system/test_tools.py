@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_port
+from chaos.live import BackgroundProgram, find_free_port
 from chaos.live.scripted import CONTENT, PROJECT, ScriptedProject, boot, ingest, seat
 from swoosh.client import Accepted, Refused
 from tests.helpers.sealed import seal_for
@@ -20,26 +20,26 @@ TOKEN = "open sesame"
 @pytest.mark.extended
 @pytest.mark.timeout(300)
 async def test_a_council_is_ready_while_its_tools_match_their_pins(found: Found, start: Start, tmp_path: Path) -> None:
-    cluster, port = found("--windows", "always_open"), free_port()
+    cluster, port = found("--windows", "always_open"), find_free_port()
     for node in cluster.nodes:
-        seal_for(cluster.home(node), "search.token.age", TOKEN)
-        with (cluster.home(node) / "swoosh.toml").open("a") as config:
+        seal_for(cluster.get_node_directory(node), "search.token.age", TOKEN)
+        with (cluster.get_node_directory(node) / "swoosh.toml").open("a") as config:
             config.write(
                 "\n[mcp]\ninterval_ms = 1000\n\n[mcp.servers.search]\n"
                 f'url = "http://127.0.0.1:{port}/mcp"\ntoken = "search.token.age"\n'
             )
     command = (sys.executable, "-m", "tests.helpers.toolserver", "--port", port, "--token", TOKEN)
-    server = start(Program(tmp_path / "server.log", *command, ports=[port], cwd=ROOT))
+    server = start(BackgroundProgram(tmp_path / "server.log", *command, ports=[port], cwd=ROOT))
     cluster.start()
     project = ScriptedProject(cluster)
     try:
         await project.follow()
-        async with cluster.client("admin") as admin:
+        async with cluster.open_client("admin") as admin:
             await admin.propose("SETTING_SET", inputs={"name": "tool_dwell_ms", "value": 2_000}, project="@cluster")
         await boot(project)
         await ingest(project)
         await seat(project)
-        async with cluster.client("proposer") as proposer:
+        async with cluster.open_client("proposer") as proposer:
 
             async def hears(verdict: str, pins: dict[str, str]) -> None:
                 """Wait until the guard lets these pins pass, or refuses them with a sentence that has these words."""
@@ -61,4 +61,4 @@ async def test_a_council_is_ready_while_its_tools_match_their_pins(found: Found,
             await hears("tool search does not work: mcp at 127.0.0.1", {"search": "1.4.2"})
     finally:
         await project.close()
-    assert not any(TOKEN in cluster.log(node).read_text() for node in cluster.nodes)
+    assert not any(TOKEN in cluster.get_log_path(node).read_text() for node in cluster.nodes)

@@ -11,7 +11,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTrace
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from swoosh.client import Accepted, Client
-from swoosh.client.transport import HttpTransport, Reply
+from swoosh.client.transport import HttpReply, HttpTransport
 from tests.helpers.web import served
 from tests.system.conftest import Found
 
@@ -31,7 +31,7 @@ class Collector:
     async def take(self, request: web.Request) -> web.Response:
         await self.answers.wait()
         for resource in ExportTraceServiceRequest.FromString(await request.read()).resource_spans:
-            attributes = {each.key: each.value.string_value for each in resource.resource.attributes}
+            attributes = {each.load_key: each.value.string_value for each in resource.resource.attributes}
             for scope in resource.scope_spans:
                 self.spans += [(attributes["service.instance.id"], span) for span in scope.spans]
         return web.Response(content_type="application/x-protobuf")
@@ -49,7 +49,7 @@ async def collector() -> AsyncIterator[Collector]:
 
 def text(span: Span, name: str) -> str:
     """An attribute of a span."""
-    return str(next(each.value.string_value for each in span.attributes if each.key == name))
+    return str(next(each.value.string_value for each in span.attributes if each.load_key == name))
 
 
 class Traced(HttpTransport):
@@ -57,7 +57,7 @@ class Traced(HttpTransport):
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         headers = {**headers, "traceparent": f"00-{TRACE}-{PARENT}-01"}
         return await super().request(method, url, headers=headers, body=body, timeout=timeout)
 
@@ -68,10 +68,10 @@ async def test_a_transition_through_any_node_is_one_span_of_its_callers_trace(
 ) -> None:
     cluster = found("--windows", "always_open")
     cluster.start(environment={"SWOOSH_TRACES_URL": collector.url})
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     records = {}
     for node, url in cluster.nodes.items():
-        async with Client([url], key=cluster.key("proposer"), transport=Traced()) as client:
+        async with Client([url], key=cluster.load_key("proposer"), transport=Traced()) as client:
             accepted = await client.propose("PROJECT_CREATED", inputs=BRIEF, project=f"through-{node}")
             assert isinstance(accepted, Accepted), accepted
             records[node] = accepted.state_post_hash
@@ -92,8 +92,8 @@ async def test_a_collector_that_hangs_delays_nothing(found: Found, collector: Co
     cluster = found("--windows", "always_open", nodes=1)
     collector.answers.clear()
     cluster.start(environment={"SWOOSH_TRACES_URL": collector.url})
-    await cluster.ready()
-    async with cluster.client("proposer") as client:
+    await cluster.wait_until_ready()
+    async with cluster.open_client("proposer") as client:
         assert isinstance(await client.propose("PROJECT_CREATED", inputs=BRIEF, project="apollo"), Accepted)
     [node] = cluster.nodes
     assert await asyncio.to_thread(cluster.stop, node) == 0

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_base_port, free_port, swoosh
+from chaos.live import BackgroundProgram, find_free_base_port, find_free_port, swoosh
 from cluster.agents.home import Membership, find_home
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE, LocalServer
@@ -22,7 +22,7 @@ from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Key
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.proposal import inputs_hash
 from tests.helpers.gits import Repository
 from tests.helpers.sealed import seal_for
@@ -39,12 +39,12 @@ def top(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def up(start: Start, top: Path) -> Callable[..., Program]:
+def up(start: Start, top: Path) -> Callable[..., BackgroundProgram]:
     """`swoosh up` in the background."""
 
-    def begin(*words: object) -> Program:
+    def begin(*words: object) -> BackgroundProgram:
         program = start("up", *words, cwd=top)
-        program.until_said("Ctrl-C")
+        program.wait_for_log_pattern("Ctrl-C")
         return program
 
     return begin
@@ -61,21 +61,21 @@ def rules(top: Path) -> dict[str, object]:
 
 
 @pytest.mark.extended
-def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callable[..., Program]) -> None:
+def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callable[..., BackgroundProgram]) -> None:
     def remote(*words: str) -> None:
         subprocess.run(["git", "remote", *words], cwd=top, check=True)
 
-    port = free_port()
+    port = find_free_port()
     remote("add", "origin", "https://ada:token@git.example/chorus/atlas.git")
     first = up("--tasks", "PLAN.md", "--port", port)
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas&projection=Meta") as reply:
         assert json.load(reply)["projection"]["Meta"]["Repository"] == "https://git.example/chorus/atlas.git"
-    assert "(1 can begin now)" in first.said()
-    assert "Start agents: swoosh agent --agent " in first.said() and "Take over:" in first.said()
-    assert "Trying" not in first.said() and "test command" not in first.said()
+    assert "(1 can begin now)" in first.read_log()
+    assert "Start agents: swoosh agent --agent " in first.read_log() and "Take over:" in first.read_log()
+    assert "Trying" not in first.read_log() and "test command" not in first.read_log()
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
     assert swoosh("task", "add", "Measure it", cwd=top).returncode == 0
-    first.until_said("new task measure-it: Measure it")
+    first.wait_for_log_pattern("new task measure-it: Measure it")
     second = swoosh("up", cwd=top)
     assert second.returncode == 1 and f"is running already for {top}" in second.stderr
     assert first.interrupt() == 0
@@ -96,16 +96,18 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
 
 
 @pytest.mark.extended
-def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(top: Path, up: Callable[..., Program]) -> None:
+def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(
+    top: Path, up: Callable[..., BackgroundProgram]
+) -> None:
     def shown(name: str) -> dict[str, object]:
         return json.loads(swoosh("task", "show", name, "-o", "json", cwd=top).stdout)
 
-    first = up("--tasks", "PLAN.md", "--follow-ups", 3, "--port", free_port())
-    assert "PLAN.md was read as a checklist: 2 tasks, 1 of which can begin first." in first.said()
+    first = up("--tasks", "PLAN.md", "--follow-ups", 3, "--port", find_free_port())
+    assert "PLAN.md was read as a checklist: 2 tasks, 1 of which can begin first." in first.read_log()
     edit = ("--title", "Describe it well", "--priority", "0", "--label", "prose", "--file", "docs")
     assert not swoosh("task", "edit", "docs", *edit, cwd=top).returncode
     (top / "PLAN.md").write_text(PLAN.replace("[ ] Write", "[x] Write") + "- [ ] Measure it\n")
-    first.until_said("The board follows PLAN.md: added measure-it; dropped parser")
+    first.wait_for_log_pattern("The board follows PLAN.md: added measure-it; dropped parser")
     (top / "more.md").write_text("- [ ] Ship it {#ship after=docs}\n")
     assert "  added: ship" in swoosh("up", "--tasks", "more.md", "--dry-run", cwd=top).stdout
     assert "Added ship." in swoosh("task", "add", "--from", "more.md", "--priority", "4", cwd=top).stderr
@@ -125,9 +127,9 @@ def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(top: Path, up
 
 @pytest.mark.extended
 def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
-    top: Path, up: Callable[..., Program], start: Start
+    top: Path, up: Callable[..., BackgroundProgram], start: Start
 ) -> None:
-    first = up("--tasks", "PLAN.md", "--port", free_port())
+    first = up("--tasks", "PLAN.md", "--port", find_free_port())
     assert start("agent", "--once", "--", "touch", "parser", cwd=top).wait() == 0
     other = swoosh("task", "approve", "parser", "--commit", "f" * 40, cwd=top)
     assert other.returncode == 1 and "the verdict is about ffff" in other.stderr
@@ -135,16 +137,16 @@ def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
     assert advice and f"approve: parser, {advice[2]}" in swoosh(*advice[1].split(), cwd=top).stderr
     assert start("agent", "--once", "--", "touch", "docs", cwd=top).wait() == 0
     assert first.interrupt() == 0
-    up("--approvals", 0).until_said("docs is merged")
+    up("--approvals", 0).wait_for_log_pattern("docs is merged")
     merged = subprocess.run(["git", "log", "-1", "swoosh/merged"], cwd=top, capture_output=True, text=True, check=True)
     assert "Task: docs" in merged.stdout and "Approved-by" not in merged.stdout, "nobody has looked at it"
 
 
 @pytest.mark.extended
 def test_the_approval_of_a_revoked_key_is_none_when_fewer_are_wanted(
-    top: Path, up: Callable[..., Program], start: Start, tmp_path: Path
+    top: Path, up: Callable[..., BackgroundProgram], start: Start, tmp_path: Path
 ) -> None:
-    first = up("--tasks", "PLAN.md", "--approvals", 2, "--port", free_port())
+    first = up("--tasks", "PLAN.md", "--approvals", 2, "--port", find_free_port())
     assert start("agent", "--once", "--", "touch", "parser", cwd=top).wait() == 0
     (tmp_path / "bob.pem").write_bytes((bob := Key.generate()).pem())
     for words in (
@@ -159,8 +161,10 @@ def test_the_approval_of_a_revoked_key_is_none_when_fewer_are_wanted(
 
 
 @pytest.mark.extended
-def test_fewer_approvals_do_not_accept_a_held_submission(top: Path, up: Callable[..., Program], start: Start) -> None:
-    first = up("--tasks", "PLAN.md", "--protect", "deploy", "--setup", "true", "--port", free_port())
+def test_fewer_approvals_do_not_accept_a_held_submission(
+    top: Path, up: Callable[..., BackgroundProgram], start: Start
+) -> None:
+    first = up("--tasks", "PLAN.md", "--protect", "deploy", "--setup", "true", "--port", find_free_port())
     assert start("agent", "--once", "--", "touch", "deploy", cwd=top).wait() == 0
     assert first.interrupt() == 0
     second = up("--approvals", 0)
@@ -173,8 +177,10 @@ def test_fewer_approvals_do_not_accept_a_held_submission(top: Path, up: Callable
 
 
 def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
-    port = free_port()
-    start("up", "--tasks", "PLAN.md", "--port", port, cwd=top, SWOOSH_INSECURE_SIGNERS="1").until_said("Ctrl-C")
+    port = find_free_port()
+    start("up", "--tasks", "PLAN.md", "--port", port, cwd=top, SWOOSH_INSECURE_SIGNERS="1").wait_for_log_pattern(
+        "Ctrl-C"
+    )
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas") as reply:
         state_hash = json.load(reply)["hash"]
     inputs = {"task": "parser", "reason": "nobody signed this"}
@@ -184,7 +190,7 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
         "inputs": inputs,
         "inputs_hash": inputs_hash(inputs),
         "current_state_hash": state_hash,
-        "hlc": time_text(SystemClock().wall_us() // 1000) + "#0",
+        "hlc": format_timestamp(SystemClock().wall_us() // 1000) + "#0",
         "window_id": "",
         "evidence": [],
         "idem_key": "unsigned",
@@ -201,11 +207,11 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
 
 @pytest.mark.extended
 def test_an_older_cluster_says_why_it_cannot_store_a_setup(
-    top: Path, up: Callable[..., Program], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    top: Path, up: Callable[..., BackgroundProgram], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setattr("cluster.config.packaged_chart", lambda: older)
-    base, folder = free_base_port(1), tmp_path / "elsewhere"
+    base, folder = find_free_base_port(1), tmp_path / "elsewhere"
     key = LocalServer().create(folder, base, 1)
     start("serve", "--config", folder / "node-1" / "swoosh.toml")
     there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
@@ -215,8 +221,8 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
 
 
 @pytest.mark.extended
-def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., Program]) -> None:
-    assert up("--tasks", "PLAN.md", "--port", free_port()).interrupt() == 0
+def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., BackgroundProgram]) -> None:
+    assert up("--tasks", "PLAN.md", "--port", find_free_port()).interrupt() == 0
     moved = top.rename(top.parent / "moved")
     top.mkdir()
     up(moved)
@@ -224,11 +230,11 @@ def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[.
 
 
 def test_an_earlier_cluster_takes_up_the_new_statechart(
-    top: Path, up: Callable[..., Program], monkeypatch: pytest.MonkeyPatch
+    top: Path, up: Callable[..., BackgroundProgram], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     released = packaged_chart().others[-1]
     monkeypatch.setattr("cluster.config.packaged_chart", lambda: released)
-    base, folder = free_base_port(1), top / ".git" / "swoosh" / "cluster"
+    base, folder = find_free_base_port(1), top / ".git" / "swoosh" / "cluster"
     create(folder, Plan(1, base_port=base, people=PEOPLE), SystemClock(), SystemEntropy())
     key = Key.load(folder / "keys" / "person.pem")
     asyncio.run(find_home(top)).join(Membership((f"http://127.0.0.1:{base + 1}",), "atlas"), key)
@@ -245,14 +251,16 @@ def test_agents_on_several_machines_share_a_board(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     cluster = found("--windows", "always_open")
     for node in cluster.nodes:
-        seal_for(cluster.home(node), "tokens.age", "sesame")
-        config = cluster.home(node) / "swoosh.toml"
+        seal_for(cluster.get_node_directory(node), "tokens.age", "sesame")
+        config = cluster.get_node_directory(node) / "swoosh.toml"
         config.write_text(config.read_text().replace("[http]", '[http]\nread_tokens = "tokens.age"'))
     cluster.start()
     (tmp_path / "token").write_text("sesame")
     (tmp_path / "ada.pem").write_bytes(Key.generate().pem())
     roles = ("--role", "operator,admin")
-    assert not cluster.order("identity", "add", "ada", Key.load(tmp_path / "ada.pem").principal, *roles).returncode
+    assert not cluster.run_cluster_command(
+        "identity", "add", "ada", Key.load(tmp_path / "ada.pem").principal, *roles
+    ).returncode
     first = Repository(tmp_path / "first")
     first.commit({"PLAN.md": PLAN})
     first.git("clone", "-q", "--bare", ".", "../atlas.git")
@@ -261,15 +269,15 @@ def test_agents_on_several_machines_share_a_board(
     there = ("--join", ",".join(cluster.endpoints), "--token-file", tmp_path / "token")
     wrong = swoosh("up", *there, "--key", cluster.keys / "elector-1.pem", cwd=first.path)
     assert wrong.returncode == 1 and "needs the role" in wrong.stderr, "and the right key is taken next"
-    machines: dict[str, Program] = {}
+    machines: dict[str, BackgroundProgram] = {}
     for name in ("first", "second"):
         first.git("-C", f"../{name}", "config", "swoosh.remote", "origin")
         words = ("--tasks", "PLAN.md", "--approvals", 0, "--key", tmp_path / "ada.pem")
         machines[name] = start("up", *there, *words, cwd=tmp_path / name)
-        machines[name].until_said(r"atlas is ready[^$]*Ctrl-C")
+        machines[name].wait_for_log_pattern(r"atlas is ready[^$]*Ctrl-C")
     for name in ("first", "second"):
         agent = start("agent", "--once", "--name", name, "--", "touch", name, cwd=tmp_path / name)
-        assert agent.wait() == 0, agent.said()
+        assert agent.wait() == 0, agent.read_log()
     while tasks(first.path) != {"parser": "MERGED", "docs": "MERGED"}:
         time.sleep(1)
     assert first.git("-C", "../atlas.git", "ls-tree", "--name-only", "swoosh/merged") == "PLAN.md\nfirst\nsecond"
@@ -277,7 +285,7 @@ def test_agents_on_several_machines_share_a_board(
     (tmp_path / "atlas.git").rename(tmp_path / "moved.git")
     first.git("-C", "../second", "remote", "set-url", "origin", str(tmp_path / "moved.git"))
     again = start("up", "--join", cluster.endpoints[0], "--key", tmp_path / "ada.pem", cwd=tmp_path / "second")
-    again.until_said("atlas is ready")
+    again.wait_for_log_pattern("atlas is ready")
 
 
 @pytest.mark.extended

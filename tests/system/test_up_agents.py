@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program
+from chaos.live import BackgroundProgram
 from tests.helpers import scripted_claude
 from tests.helpers.needs import needs
 from tests.helpers.pseudo_terminal import Terminal
@@ -89,13 +89,13 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     running = user.starts(*user.up)
     until(lambda: (tmp_path / "begun").exists() or running.exit_code is not None)
     (user.top / "PLAN.md").unlink()
-    until(lambda: "does not follow" in running.said() or running.exit_code is not None)
+    until(lambda: "does not follow" in running.read_log() or running.exit_code is not None)
     os.killpg(running.pid, how)
-    assert running.wait(SECONDS) == 0, running.said()
+    assert running.wait(SECONDS) == 0, running.read_log()
     task = user.stored()["tasks"]["parser"]
     assert (task["State"], task["Failures"], task["Attempts"][-1]["Cause"]) == ("OPEN", 0, "stopped")
     assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
-    assert "Go on:     swoosh up --agent claude --tasks PLAN.md" in running.said()
+    assert "Go on:     swoosh up --agent claude --tasks PLAN.md" in running.read_log()
     assert "does not follow the plan" in user.report()["warnings"][-1]
 
 
@@ -105,7 +105,7 @@ def test_it_can_be_stopped_during_the_trial_run(user, tmp_path):
     until(lambda: (tmp_path / "begun").exists() or starting.exit_code is not None)
     stopped = user.types("stop")
     assert stopped.returncode == 0 and "stopped while it started" in stopped.stderr
-    assert starting.wait(SECONDS) == 0 and "is ready" not in starting.said()
+    assert starting.wait(SECONDS) == 0 and "is ready" not in starting.read_log()
 
 
 @pytest.mark.extended
@@ -202,8 +202,8 @@ def test_an_unexpected_error_stops_all_in_order_and_is_in_the_report(user, tmp_p
         "main()\n"
     )
     words = (sys.executable, tmp_path / "broken.py", *user.up, "--detach")
-    broken = user._start(Program(tmp_path / "said", *words, cwd=user.top, variables=user.variables))
-    assert broken.wait(SECONDS) == 0, broken.said()
+    broken = user._start(BackgroundProgram(tmp_path / "said", *words, cwd=user.top, variables=user.variables))
+    assert broken.wait(SECONDS) == 0, broken.read_log()
     until(lambda: not (user.top / ".git" / "swoosh" / "lock").read_text())
     assert "ended with an error: unexpected KeyError('planted')" in user.types("report").stdout
     assert "Traceback" in (user.top / ".git" / "swoosh" / "up.log").read_text()

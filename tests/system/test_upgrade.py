@@ -21,8 +21,8 @@ from chaos.live.run import at_work
 from chaos.live.tools import unpacked
 from chaos.workload.solo import CHART, next_chart, next_text
 from cluster.chaos.plan import Plan
-from cluster.chaos.programs import Unfit
-from cluster.chaos.result import unanswered
+from cluster.chaos.programs import UnsupportedOnMachine
+from cluster.chaos.result import list_unanswered_calls
 from swoosh import canonical
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.genesis import Genesis
@@ -37,7 +37,7 @@ def old(tmp_path: Path) -> Path:
     """The folder of the last release."""
     try:
         return unpacked(LAST_RELEASE, tmp_path / "old")
-    except Unfit as reason:
+    except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
 
 
@@ -60,17 +60,23 @@ async def replace(cluster: LiveCluster, node: str, version: Path) -> None:
     assert await asyncio.to_thread(cluster.stop, node) == 0
     install(cluster, node, version)
     cluster.start(node)
-    await cluster.ready()
+    await cluster.wait_until_ready()
 
 
 async def upgrade(cluster: LiveCluster, version: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """`swoosh upgrade` of the later version."""
-    words = ("upgrade", *arguments, *cluster.addressed("admin" if "activate" in arguments else ""), "-o", "json")
+    words = (
+        "upgrade",
+        *arguments,
+        *cluster.build_client_options("admin" if "activate" in arguments else ""),
+        "-o",
+        "json",
+    )
     return await asyncio.to_thread(swoosh, *words, version=version)
 
 
 async def pause_by_its_new_name(cluster: LiveCluster) -> Accepted | Refused:
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         outcome = await client.propose("HOLD", inputs={"reason": "r"}, project="default")
     assert isinstance(outcome, Accepted | Refused)
     return outcome
@@ -80,7 +86,7 @@ async def share_a_project(cluster: LiveCluster, node: str) -> list[Outcome]:
     """Callers that ask one node for their turns at one project."""
 
     async def work(caller: int) -> list[Outcome]:
-        async with cluster.client("policy", via=[node]) as client:
+        async with cluster.open_client("policy", via=[node]) as client:
             return [await client.propose(**policy(f"{caller}.{step}"), on_stale="resubmit") for step in range(3)]
 
     def policy(version: str) -> dict[str, Any]:
@@ -97,13 +103,13 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
     for node in cluster.nodes:
         install(cluster, node, old)
     cluster.start()
-    await cluster.ready()
+    await cluster.wait_until_ready()
     callers = Plan(why="Nobody notices an upgrade.", steps=(), callers=CLIENTS, answered=True)
     async with at_work(cluster, tmp_path / "history.jsonl", callers) as journal:
         await replace(cluster, first, new)
         await replace(cluster, first, old)  # until the activation there is a way back
         await replace(cluster, first, new)
-        assert await cluster.ready() != first, "a leader of the last release knows no turns"
+        assert await cluster.wait_until_ready() != first, "a leader of the last release knows no turns"
         assert {type(outcome) for outcome in await share_a_project(cluster, first)} == {Accepted}
         await replace(cluster, second, new)
         refused = await upgrade(cluster, new, "activate")
@@ -116,11 +122,11 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
         activated = await upgrade(cluster, new, "activate")
         assert activated.returncode == 0, activated.stdout + activated.stderr
         assert isinstance(await pause_by_its_new_name(cluster), Accepted)
-    assert unanswered(journal.events) == []
-    agreed = await cluster.agreed()
+    assert list_unanswered_calls(journal.events) == []
+    agreed = await cluster.wait_for_agreement()
     assert {report["chart_hash"] for report in agreed.reports.values()} == {next_chart().hash}
     assert [await asyncio.to_thread(cluster.stop, node) for node in cluster.nodes] == [0, 0, 0]
-    verified = swoosh("verify", cluster.home(second), "--replay", version=new)
+    verified = swoosh("verify", cluster.get_node_directory(second), "--replay", version=new)
     assert verified.returncode == 0, verified.stdout + verified.stderr
 
 

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from chaos.live import Program, free_port, is_free
+from chaos.live import BackgroundProgram, find_free_port, is_port_free
 from tests.helpers.loopback import own_loopback
 from tests.helpers.needs import needs
 
@@ -46,14 +46,14 @@ class Desk:
     def __init__(self, home: Path, network: list[str], port: int) -> None:
         self.home, self.port = home, port
         self._network = network
-        self._running: list[Program] = []
+        self._running: list[BackgroundProgram] = []
         (home / ".curlrc").write_text('silent\nmax-time = 15\nwrite-out = "\\n%{http_code}"\n')
         self._variables = {"CURL_HOME": str(home), "HOME": str(home), "PYTHONPATH": str(ROOT)}
 
     def start(self, script: str) -> None:
         """Start a command and leave it running."""
         self._running.append(
-            Program(self.home / "log", *self._command(script), cwd=self.home, variables=self._variables)
+            BackgroundProgram(self.home / "log", *self._command(script), cwd=self.home, variables=self._variables)
         )
         self._running[-1].start()
 
@@ -81,7 +81,7 @@ class Desk:
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> list[int]:
         """End all running commands. Returns their exit codes."""
-        codes = [each.end(how) for each in self._running]
+        codes = [each.signal_and_wait(how) for each in self._running]
         self._running.clear()
         return codes
 
@@ -92,7 +92,7 @@ class Desk:
 @pytest.fixture
 def desk(tmp_path: Path) -> Iterator[Desk]:
     with own_loopback("guide") as network:
-        found = Desk(tmp_path, network or [], PORT if network or is_free(PORT) else free_port())
+        found = Desk(tmp_path, network or [], PORT if network or is_port_free(PORT) else find_free_port())
         yield found
         found.end(signal.SIGKILL)
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import pytest
 
-from chaos.live import free_port, swoosh
+from chaos.live import find_free_port, swoosh
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.scripted_claude import script
@@ -34,7 +34,7 @@ class User:
             "XDG_CACHE_HOME": str(self.home / ".cache"),
             "PATH": f"{self.bin}:{os.environ['PATH']}",
         }
-        self.up = ("up", "--tasks", "PLAN.md", "--agent", "claude", "--port", free_port())
+        self.up = ("up", "--tasks", "PLAN.md", "--agent", "claude", "--port", find_free_port())
 
     def types(self, *words):
         return swoosh(*words, cwd=self.top, timeout=SECONDS, **self.variables)

@@ -14,7 +14,7 @@ import structlog
 
 from cluster.runtime.clock import ManualClock
 from cluster.shhh.policy import BUILT_IN
-from cluster.shhh.scanner import REDACTED, Scanner
+from cluster.shhh.scanner import REDACTED_PLACEHOLDER, Scanner
 from cluster.telemetry import logs
 from swoosh.machine import Applied, Position
 from swoosh.wal import WalRecord
@@ -23,7 +23,7 @@ from swoosh.wal import WalRecord
 @pytest.fixture
 def lines() -> Iterator[io.StringIO]:
     stream = io.StringIO()
-    logs.configure(stream, ManualClock(), Scanner(BUILT_IN).redact, node="n1")
+    logs.configure_logging(stream, ManualClock(), Scanner(BUILT_IN).redact, node="n1")
     yield stream
 
 
@@ -35,7 +35,7 @@ def test_the_log_line_of_a_transition_has_the_fields_of_the_brief(lines: io.Stri
     record = WalRecord(
         7, 3, 1, "p", "meta", "pre", "PROJECT_CREATED", "i", "s", "", "k", "h", "w", (), (), 1, {}, "post", ""
     )
-    logs.transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
+    logs.log_transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
     [line] = read(lines)
     wanted = {
         "state_pre_hash": "pre",
@@ -70,7 +70,7 @@ def test_long_texts_and_deep_values_are_cut(lines: io.StringIO) -> None:
 @pytest.mark.parametrize("name", ["signature", "read_tokens", "private_key", "Authorization", "password"])
 def test_secrets_are_hidden_wherever_they_are(lines: io.StringIO, name: str) -> None:
     structlog.get_logger().info("x", **{name: ["hunter2"]}, inside={"deep": [{name: "hunter2"}]})
-    assert "hunter2" not in lines.getvalue() and logs.HIDDEN in lines.getvalue()
+    assert "hunter2" not in lines.getvalue() and logs.HIDDEN_PLACEHOLDER in lines.getvalue()
 
 
 def test_a_secret_in_a_text_is_replaced_before_the_text_is_cut(lines: io.StringIO) -> None:
@@ -83,8 +83,8 @@ def test_a_secret_in_a_text_is_replaced_before_the_text_is_cut(lines: io.StringI
         structlog.get_logger().exception("handler raised")
     logging.getLogger("aiohttp.server").error("bad request %s", secret)
     record = WalRecord(7, 3, 1, "p", "meta", "a", "T", "i", "s", "", secret, "h", "w", (), (), 1, {}, "b", "")
-    logs.transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
-    assert secret[:12] not in lines.getvalue() and lines.getvalue().count(REDACTED) >= 7
+    logs.log_transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
+    assert secret[:12] not in lines.getvalue() and lines.getvalue().count(REDACTED_PLACEHOLDER) >= 7
 
 
 def test_libraries_log_in_the_same_format(lines: io.StringIO) -> None:
@@ -98,34 +98,34 @@ def test_libraries_log_in_the_same_format(lines: io.StringIO) -> None:
 
 def test_a_log_file_is_written_to_the_disk_piece_by_piece(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[int] = []
-    monkeypatch.setattr(logs, "HELD_CHARS_MAX", 100)
+    monkeypatch.setattr(logs, "WRITE_BACK_INTERVAL_CHARS", 100)
     monkeypatch.setattr(os, "posix_fadvise", lambda descriptor, *_: asked.append(descriptor))
     with (tmp_path / "log").open("w") as stream:
-        output = logs._Output(stream)
+        output = logs._NonBlockingLogStream(stream)
         for _ in range(4):
             output.write("x" * 50)
         assert asked == [stream.fileno()] * 2
 
 
 def test_a_log_that_cannot_be_written_does_not_stop_the_process(lines: io.StringIO) -> None:
-    before = logs.dropped()
+    before = logs.get_dropped_write_count()
     lines.close()
     structlog.get_logger().info("nobody reads this")
     record = WalRecord(7, 3, 1, "p", "meta", "a", "T", "i", "s", "", "k", "h", "w", (), (), 1, {}, "b", "")
-    logs.transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
-    assert logs.dropped() == before + 2
+    logs.log_transitions(Applied(Position(7, 1, 1), records=((record, b"{}"),)))
+    assert logs.get_dropped_write_count() == before + 2
 
 
 def test_a_log_that_nobody_reads_does_not_hold_up_the_process(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(logs, "QUEUED_CHARS_MAX", 1 << 20)
-    monkeypatch.setattr(logs, "LAST_SECONDS", 0.01)
+    monkeypatch.setattr(logs, "FINAL_FLUSH_TIMEOUT_SECONDS", 0.01)
     reader, writer = os.pipe()
     with open(reader) as read, open(writer, "w") as stream:
-        output, before = logs._Output(stream), logs.dropped()
+        output, before = logs._NonBlockingLogStream(stream), logs.get_dropped_write_count()
         for number in range(2_000):
             output.write(f"{number}".ljust(1_023) + "\n")
-        output.finish("the end\n")
-        lost = logs.dropped() - before
+        output.write_final_text("the end\n")
+        lost = logs.get_dropped_write_count() - before
         assert 0 < lost < 1_000
         *numbers, last = (read.readline().strip() for _ in range(2_001 - lost))
     assert last == "the end"

@@ -17,7 +17,7 @@ GAUGES = Gauges(
 
 def samples(metrics: Metrics) -> dict[str, float]:
     """{`name{labels}`: value} of the exposition."""
-    lines = metrics.exposition().decode().splitlines()
+    lines = metrics.render_prometheus_text().decode().splitlines()
     return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if not line.startswith("#")}
 
 
@@ -44,7 +44,7 @@ def applied(*outcomes: Accepted, term: int = 1) -> Applied:
 
 def metrics() -> Metrics:
     made = Metrics(CHART)
-    made.observe(lambda: GAUGES)
+    made.set_gauge_source(lambda: GAUGES)
     return made
 
 
@@ -59,7 +59,7 @@ def test_series_exist_from_the_start_for_every_transition_guard_and_region() -> 
     for transition in CHART.transitions():
         assert found[f'swoosh_transition_total{{transition="{transition.name}"}}'] == 0
         assert found[f'swoosh_retry_count{{transition="{transition.name}"}}'] == 0
-    for guard in CHART.names()["guard"]:
+    for guard in CHART.collect_rule_names()["guard"]:
         assert found[f'swoosh_guard_fail_total{{guard="{guard}"}}'] == 0
 
 
@@ -126,7 +126,7 @@ def test_gauges_are_read_when_the_metrics_are() -> None:
 
 def test_provider_events_are_counted_by_kind() -> None:
     metrics = Metrics(CHART)
-    metrics.observe(lambda: GAUGES._replace(providers_counts={"backbeat": Counter(late=2, beat=7)}))
+    metrics.set_gauge_source(lambda: GAUGES._replace(providers_counts={"backbeat": Counter(late=2, beat=7)}))
     found = samples(metrics)
     assert found['swoosh_provider_seen_total{provider="backbeat",what="late"}'] == 2
     assert found['swoosh_provider_seen_total{provider="backbeat",what="beat"}'] == 7

@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.plans.brief import NoPlan, plan_of
+from cluster.agents.plans.brief import InvalidBriefPlan, parse_brief_plan
 from swoosh.inputs import check_names
 
 TITLES = st.lists(st.text("abc XYZ\u00e9\u65e5,.", min_size=1, max_size=20).map(str.strip), min_size=1, max_size=8)
 
 
 def test_only_open_items_become_tasks() -> None:
-    plan = plan_of(
+    plan = parse_brief_plan(
         """# A parser
 
 We will - [ ] not take this.
@@ -64,24 +64,27 @@ Text - [ ] in a line
     ],
 )
 def test_a_checklist_is_read_as_people_write_it(text: str, tasks: dict[str, str]) -> None:
-    assert plan_of(text).tasks == tasks
+    assert parse_brief_plan(text).tasks == tasks
 
 
 def test_a_task_keeps_its_name_when_others_are_added_or_removed() -> None:
-    before = plan_of("- [ ] One thing\n- [ ] Another thing\n").tasks
-    after = plan_of("- [ ] Something new\n- [ ] Another thing\n- [x] One thing\n").tasks
+    before = parse_brief_plan("- [ ] One thing\n- [ ] Another thing\n").tasks
+    after = parse_brief_plan("- [ ] Something new\n- [ ] Another thing\n- [x] One thing\n").tasks
     assert after.items() & before.items() == {("another-thing", "Another thing")}
 
 
 def test_text_around_the_list_is_not_part_of_the_plan() -> None:
-    assert plan_of("# One\n\n- [ ] a\n- [ ] b").plan_hash == plan_of("- [x] c\n- [ ] b\n\ntext\n- [ ] a").plan_hash
-    assert plan_of("- [ ] a").plan_hash != plan_of("- [ ] a thing {#a}").plan_hash
+    assert (
+        parse_brief_plan("# One\n\n- [ ] a\n- [ ] b").plan_hash
+        == parse_brief_plan("- [x] c\n- [ ] b\n\ntext\n- [ ] a").plan_hash
+    )
+    assert parse_brief_plan("- [ ] a").plan_hash != parse_brief_plan("- [ ] a thing {#a}").plan_hash
 
 
 def test_a_task_without_a_usable_name_is_named_by_its_hash() -> None:
-    (one,) = plan_of("- [ ] \u65e5\u672c\u8a9e").tasks
-    (other,) = plan_of("- [ ] \u4e2d\u6587").tasks
-    (long,) = plan_of("- [ ] " + "very " * 30 + "long").tasks
+    (one,) = parse_brief_plan("- [ ] \u65e5\u672c\u8a9e").tasks
+    (other,) = parse_brief_plan("- [ ] \u4e2d\u6587").tasks
+    (long,) = parse_brief_plan("- [ ] " + "very " * 30 + "long").tasks
     assert one.startswith("task-") and one != other
     assert len(long) < 80
 
@@ -96,23 +99,23 @@ def test_a_task_without_a_usable_name_is_named_by_its_hash() -> None:
     ],
 )
 def test_a_brief_without_a_plan_gives_a_reason(text: str, why: str) -> None:
-    with pytest.raises(NoPlan, match=why):
-        plan_of(text)
+    with pytest.raises(InvalidBriefPlan, match=why):
+        parse_brief_plan(text)
 
 
 @given(TITLES)
 def test_task_names_are_valid_in_any_order(titles: list[str]) -> None:
     lines = [f"- [ ] {title}" for title in titles if title]
     try:
-        plan = plan_of("\n".join(lines))
-    except NoPlan:
+        plan = parse_brief_plan("\n".join(lines))
+    except InvalidBriefPlan:
         return
     check_names("tasks", *plan.tasks)
-    assert plan_of("\n".join(reversed(lines))) == plan
+    assert parse_brief_plan("\n".join(reversed(lines))) == plan
 
 
 def test_a_very_long_line_takes_linear_time() -> None:
-    with pytest.raises(NoPlan, match="has 700003 characters; write at most 4096"):
-        plan_of("- [ ] one" + " " * 500_000 + "{#" * 100_000 + "\n- [ ] two {#second}\n- [ ] {#alone}")
+    with pytest.raises(InvalidBriefPlan, match="has 700003 characters; write at most 4096"):
+        parse_brief_plan("- [ ] one" + " " * 500_000 + "{#" * 100_000 + "\n- [ ] two {#second}\n- [ ] {#alone}")
     for filler in ("a" + "`" * 200_000 + "x" * 200_000, "-" * 200_000 + " " * 200_000 + "x", "<!--" * 200_000 + "-->"):
-        assert "two" in plan_of(f"- [ ] one\n\n{filler}\n\n- [ ] two").tasks
+        assert "two" in parse_brief_plan(f"- [ ] one\n\n{filler}\n\n- [ ] two").tasks

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.worker.common import Done, GaveUp, Step, Wait, work
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, run_worker_loop
 from swoosh.client import State
-from swoosh.client.transport import Lost, Reply
+from swoosh.client.transport import HttpReply, ResponseLost
 from swoosh.outcome import ADVICE, Code
 from tests.helpers.script import HEAD, LATER, Answer, Asked, LeapClock, Script, accepted, client, refused
 
@@ -15,25 +15,27 @@ class World:
     """A project that is at its goal once its state is LATER, and a worker that does not know it yet."""
 
     regions: tuple[str, ...] = ()
-    step = Step("INGESTION_FETCHED", {"content_hash": HEAD}, advice="ask ivy")
+    step = WorkerStep("INGESTION_FETCHED", {"content_hash": HEAD}, advice="ask ivy")
 
     def __init__(self, *answers: Answer) -> None:
         self.script, self.clock = Script(answers), LeapClock()
         self.said: list[str] = []
         self.looks = 0
 
-    async def decide(self, seen: State | None) -> Step | Wait | Done:
+    async def decide(self, seen: State | None) -> WorkerStep | WorkerWait | WorkerDone:
         assert seen is not None
         self.looks += 1
-        return Done("there") if seen.state_hash == LATER else self.step
+        return WorkerDone("there") if seen.state_hash == LATER else self.step
 
-    async def run(self) -> Done:
-        return await work(client(self.script, clock=self.clock), "atlas", self, clock=self.clock, say=self.said.append)
+    async def run(self) -> WorkerDone:
+        return await run_worker_loop(
+            client(self.script, clock=self.clock), "atlas", self, clock=self.clock, say=self.said.append
+        )
 
-    def moves(self, reply: Reply) -> Answer:
+    def moves(self, reply: HttpReply) -> Answer:
         """An answer after which the state is LATER."""
 
-        def answer(_: Asked) -> Reply:
+        def answer(_: Asked) -> HttpReply:
             self.script.head = LATER
             return reply
 
@@ -46,7 +48,7 @@ class World:
 async def test_a_worker_decides_on_the_state_it_read_and_stops_at_its_goal() -> None:
     world = World()
     world.script.answers = [world.moves(accepted())]
-    assert await world.run() == Done("there")
+    assert await world.run() == WorkerDone("there")
     (sent,) = world.script.posts
     assert sent.document["current_state_hash"] == HEAD
     assert world.said == ["INGESTION_FETCHED accepted at index 9"]
@@ -88,36 +90,36 @@ async def test_a_worker_waits_for_a_temporary_refusal_and_reports_it_once() -> N
 
 async def test_a_permanent_refusal_ends_the_worker() -> None:
     world = World(refused(Code.NOT_AUTHORISED, retryable=ADVICE[Code.NOT_AUTHORISED].retryable))
-    with pytest.raises(GaveUp, match="because NOT_AUTHORISED"):
+    with pytest.raises(WorkerGaveUp, match="because NOT_AUTHORISED"):
         await world.run()
 
 
 async def test_after_an_unknown_outcome_a_worker_reads_the_state() -> None:
     world = World()
 
-    def lost(_: Asked) -> Reply:
+    def lost(_: Asked) -> HttpReply:
         world.script.head = LATER  # it was applied anyway
-        raise Lost("gone")
+        raise ResponseLost("gone")
 
     world.script.answers = [lost]
-    assert await world.run() == Done("there")
+    assert await world.run() == WorkerDone("there")
     assert len(set(world.keys())) == 1
 
 
 @pytest.mark.parametrize(
     ("answer", "seconds"),
-    [(refused("NO_QUORUM", 503), 0), (Reply(429, {"retry-after": "600"}, b""), 600)],
+    [(refused("NO_QUORUM", 503), 0), (HttpReply(429, {"retry-after": "600"}, b""), 600)],
     ids=["unreachable", "busy"],
 )
-async def test_a_worker_waits_for_the_cluster_as_long_as_it_asks(answer: Reply, seconds: int) -> None:
+async def test_a_worker_waits_for_the_cluster_as_long_as_it_asks(answer: HttpReply, seconds: int) -> None:
     world = World()
     world.script.answers = [world.moves(accepted())]
     state, away = world.script._state, iter([True])
 
-    def first_away(asked: Asked) -> Reply:
+    def first_away(asked: Asked) -> HttpReply:
         return answer if "/state" in asked.url and next(away, False) else state(asked)
 
     world.script._state = first_away  # type: ignore[method-assign]
     began = world.clock.monotonic()
-    assert await world.run() == Done("there")
+    assert await world.run() == WorkerDone("there")
     assert world.clock.monotonic() - began >= seconds

@@ -12,59 +12,63 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.network.repositories import repository_of
+from cluster.network.repositories import parse_repository_address
 from cluster.worker.content import (
-    KINDS,
-    Entry,
-    Malformed,
-    content_hash,
-    entries_of,
-    text_of,
+    ENTRY_KINDS,
+    ContentTreeEntry,
+    MalformedTree,
+    compute_content_hash,
+    encode_tree,
+    parse_tree_entries,
 )
-from cluster.worker.corpus import Corpus, Missing
+from cluster.worker.corpus import ContentMissing, Corpus
 from tests.helpers.gits import Repository, git
 
 SCRIPT = Path(__file__).resolve().parents[2] / "docs" / "reference" / "content_hash.py"
 PATHS = st.binary(min_size=1, max_size=12).filter(lambda path: b"\0" not in path)
-ENTRIES = st.dictionaries(PATHS, st.tuples(st.sampled_from(KINDS), st.binary(max_size=4)), max_size=8).map(
-    lambda found: [Entry(path, kind, sha256(data).hexdigest(), len(data)) for path, (kind, data) in found.items()]
+ENTRIES = st.dictionaries(PATHS, st.tuples(st.sampled_from(ENTRY_KINDS), st.binary(max_size=4)), max_size=8).map(
+    lambda found: [
+        ContentTreeEntry(path, kind, sha256(data).hexdigest(), len(data)) for path, (kind, data) in found.items()
+    ]
 )
 
 
-def hashed(*entries: Entry) -> str:
-    return content_hash(text_of(entries))
+def hashed(*entries: ContentTreeEntry) -> str:
+    return compute_content_hash(encode_tree(entries))
 
 
 @given(ENTRIES, st.randoms(use_true_random=False))
-def test_the_order_of_files_does_not_change_the_hash(entries: list[Entry], random: object) -> None:
+def test_the_order_of_files_does_not_change_the_hash(entries: list[ContentTreeEntry], random: object) -> None:
     shuffled = list(entries)
     random.shuffle(shuffled)  # type: ignore[attr-defined]
     assert hashed(*shuffled) == hashed(*entries)
 
 
 @given(ENTRIES, ENTRIES)
-def test_only_equal_trees_have_equal_hashes(one: list[Entry], other: list[Entry]) -> None:
+def test_only_equal_trees_have_equal_hashes(one: list[ContentTreeEntry], other: list[ContentTreeEntry]) -> None:
     same = {e[:3] for e in one} == {e[:3] for e in other}
     assert (hashed(*one) == hashed(*other)) is same
 
 
 @given(ENTRIES)
-def test_the_hashed_text_can_be_read_back(entries: list[Entry]) -> None:
-    back = list(entries_of(text_of(entries)))
+def test_the_hashed_text_can_be_read_back(entries: list[ContentTreeEntry]) -> None:
+    back = list(parse_tree_entries(encode_tree(entries)))
     assert [e[:3] for e in back] == sorted(e[:3] for e in entries)
 
 
 @pytest.mark.parametrize("text", [b"file 12 a\0", b"door " + b"0" * 64 + b" a\0", b"file " + b"0" * 64 + b" \0"])
 def test_other_bytes_are_refused_as_a_tree(text: bytes) -> None:
-    with pytest.raises(Malformed):
-        list(entries_of(text))
+    with pytest.raises(MalformedTree):
+        list(parse_tree_entries(text))
 
 
 # --- as git has it ----------------------------------------------------------------------------------------------------
 
 
 async def ingested(repository: Repository, corpus: Corpus, ref: str = "main") -> str:
-    return await git().read(await git().resolve(repository_of(str(repository.path)), ref), corpus)
+    return await git().fetch_into_corpus(
+        await git().resolve_ref(parse_repository_address(str(repository.path)), ref), corpus
+    )
 
 
 FILES: dict[str, str | bytes] = {
@@ -115,12 +119,15 @@ async def test_every_version_stays_readable(tmp_path: Path) -> None:
     first = await ingested(repository, corpus)
     repository.commit({"README.md": "# Two\n"})
     second = await ingested(repository, corpus)
-    assert (corpus.find(first, "README.md"), corpus.find(second, "README.md")) == (b"# One\n", b"# Two\n")
-    assert {e.path: e.size for e in corpus.tree(first)}[b"data.bin"] == 256
-    with pytest.raises(Missing, match="has no document"):
-        corpus.find(second, "LICENSE")
+    assert (corpus.read_document_by_name(first, "README.md"), corpus.read_document_by_name(second, "README.md")) == (
+        b"# One\n",
+        b"# Two\n",
+    )
+    assert {e.path: e.size for e in corpus.read_tree(first)}[b"data.bin"] == 256
+    with pytest.raises(ContentMissing, match="has no document"):
+        corpus.read_document_by_name(second, "LICENSE")
     names = ("src/\u00fcber.txt", "src/u\u0308ber.txt")
-    assert len({corpus.find(first, name) for name in names}) == 1, "macOS may write the second form"
+    assert len({corpus.read_document_by_name(first, name) for name in names}) == 1, "macOS may write the second form"
 
 
 @pytest.mark.extended
@@ -129,7 +136,7 @@ async def test_an_index_always_has_the_same_bytes(tmp_path: Path) -> None:
     indexes = []
     for name in ("a", "b"):
         corpus = Corpus(tmp_path / name)
-        indexes.append(corpus.keep_index(await ingested(repository, corpus)).read_bytes())
+        indexes.append(corpus.store_index(await ingested(repository, corpus)).read_bytes())
     assert indexes[0] == indexes[1]
     assert b'"path":"src/\xc3\xbcber.txt"' in indexes[0]
 
@@ -138,10 +145,10 @@ async def test_an_index_always_has_the_same_bytes(tmp_path: Path) -> None:
 async def test_damaged_content_counts_as_missing_until_it_is_stored_again(tmp_path: Path) -> None:
     repository, corpus = made(tmp_path / "one"), Corpus(tmp_path / "corpus")
     found = await ingested(repository, corpus)
-    damaged = next(e for e in corpus.tree(found) if e.path == b"README.md")
+    damaged = next(e for e in corpus.read_tree(found) if e.path == b"README.md")
     place = next((tmp_path / "corpus" / "documents").rglob(damaged.hash))
     place.write_bytes(os.urandom(damaged.size))
-    with pytest.raises(Missing, match="damaged"):
-        corpus.tree(found)
+    with pytest.raises(ContentMissing, match="damaged"):
+        corpus.read_tree(found)
     assert await ingested(repository, corpus) == found
-    assert corpus.find(found, "README.md") == b"# One\n"
+    assert corpus.read_document_by_name(found, "README.md") == b"# One\n"

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
-from cluster.network.repositories import repository_of
-from cluster.worker.common import Step, Wait
-from cluster.worker.content import EXECUTABLE, FILE, SYMLINK, Entry
+from cluster.network.repositories import parse_repository_address
+from cluster.worker.common import WorkerStep, WorkerWait
+from cluster.worker.content import EXECUTABLE, FILE, SYMLINK, ContentTreeEntry
 from cluster.worker.corpus import Corpus
-from cluster.worker.council import Environment
-from cluster.worker.ingest import Ingest
+from cluster.worker.council import FolderEnvironmentWorker
+from cluster.worker.ingest import IngestionWorker
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git
 from tests.helpers.worker_world import World, seen
@@ -28,32 +28,34 @@ def upstream(tmp_path: Path) -> Repository:
 
 async def test_the_files_of_the_pinned_version_are_the_environment(upstream: Repository, tmp_path: Path) -> None:
     world, corpus, folder = World(), Corpus(tmp_path / "content"), tmp_path / "content" / "files"
-    part = Environment("default", corpus, folder)
+    part = FolderEnvironmentWorker("default", corpus, folder)
     world.busy = False
     steer.drive(world.solo, lambda regions: regions.boot.phase == "LICENSED")
-    assert isinstance(await part.decide(seen(world)), Wait)
-    await world.run("ivy", lambda _: Ingest(git(), corpus, repository=repository_of(str(upstream.path))))
+    assert isinstance(await part.decide(seen(world)), WorkerWait)
+    await world.run(
+        "ivy", lambda _: IngestionWorker(git(), corpus, repository=parse_repository_address(str(upstream.path)))
+    )
     due = await part.decide(seen(world))
-    assert isinstance(due, Step)
+    assert isinstance(due, WorkerStep)
     assert isinstance(world.solo.propose(due.transition, due.inputs), Accepted)
     assert (folder / "src" / "main.py").read_text() == "print()\n"
     waits = await part.decide(seen(world))
-    assert isinstance(waits, Wait) and str(folder) in waits.what
+    assert isinstance(waits, WorkerWait) and str(folder) in waits.what
 
 
 def test_a_folder_holds_one_version_at_a_time(tmp_path: Path) -> None:
     corpus, folder = Corpus(tmp_path / "content"), tmp_path / "files"
     for files in ({"a": "one", "run": "exit"}, {"b/c": "two"}):
         entries = [
-            Entry(name.encode(), EXECUTABLE if name == "run" else FILE, corpus.keep(text.encode()))
+            ContentTreeEntry(name.encode(), EXECUTABLE if name == "run" else FILE, corpus.store_document(text.encode()))
             for name, text in files.items()
         ]
-        entries.append(Entry(b"link", SYMLINK, corpus.keep(b"a")))
-        version = corpus.keep_tree(entries)
-        corpus.lay(version, folder)
+        entries.append(ContentTreeEntry(b"link", SYMLINK, corpus.store_document(b"a")))
+        version = corpus.store_tree(entries)
+        corpus.check_out_tree(version, folder)
         found = {str(path.relative_to(folder)) for path in folder.rglob("*") if not path.is_dir()}
         assert found == {*files, "link"} and os.readlink(folder / "link") == "a"
         assert all(os.access(folder / name, os.X_OK) is (name == "run") for name in files)
         (folder / "mine").touch()
-        corpus.lay(version, folder)
+        corpus.check_out_tree(version, folder)
         assert (folder / "mine").exists(), "nothing is made anew without need"

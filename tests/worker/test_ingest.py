@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from chaos.workload import steer
-from cluster.network.repositories import repository_of
-from cluster.worker.common import Done, GaveUp, Step, Wait
-from cluster.worker.corpus import Corpus, Missing
-from cluster.worker.ingest import Ingest
-from cluster.worker.repository import Bounds, Source
+from cluster.network.repositories import parse_repository_address
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
+from cluster.worker.corpus import ContentMissing, Corpus
+from cluster.worker.ingest import IngestionWorker
+from cluster.worker.repository import CommitSource, RepositoryLimits
 from swoosh.client import State
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git
@@ -32,23 +32,23 @@ class Desk:
 
     path: Path
     world: World = field(default_factory=World)
-    bounds: Bounds | None = None
+    bounds: RepositoryLimits | None = None
     naps_left: int = 2
 
     def __post_init__(self) -> None:
         self.upstream = Repository(self.path / "upstream")
         self.corpus = Corpus(self.path / "work")
-        self.url = repository_of(str(self.upstream.path))
+        self.url = parse_repository_address(str(self.upstream.path))
         self.upstream.commit({"README.md": "one\n"})
         while self.world.regions.boot.phase != "LICENSED":
             self.world.others_act()
         self.world.busy = False
         self.world.sleep = self._sleep  # type: ignore[method-assign]
 
-    def worker(self, *, follow: bool = False, ref: str = "main") -> Ingest:
-        return Ingest(git(self.bounds), self.corpus, repository=self.url, ref=ref, follow=follow)
+    def worker(self, *, follow: bool = False, ref: str = "main") -> IngestionWorker:
+        return IngestionWorker(git(self.bounds), self.corpus, repository=self.url, ref=ref, follow=follow)
 
-    async def ingest(self, *, follow: bool = False, worker: Ingest | None = None) -> Done | None:
+    async def ingest(self, *, follow: bool = False, worker: IngestionWorker | None = None) -> WorkerDone | None:
         """Run the worker until it is done, or only waits; then return None."""
         self.naps_left = 2
         decider = worker or self.worker(follow=follow)
@@ -78,7 +78,7 @@ def desk(tmp_path: Path) -> Desk:
 async def test_the_proposed_source_names_the_commit(desk: Desk) -> None:
     commit = desk.upstream.git("rev-parse", "HEAD")
     done = await desk.ingest()
-    assert desk.region.source_set == (str(Source(desk.url, commit)),)
+    assert desk.region.source_set == (str(CommitSource(desk.url, commit)),)
     assert done is not None and done.what == f"{desk.region.content_hash} is version 1"
     assert desk.region.validation == {"documents": "ok", "names": "ok", "links": "ok", "scan": "ok"}
     assert desk.corpus.has_index(desk.region.content_hash)
@@ -91,7 +91,7 @@ async def test_lost_content_is_fetched_again_by_its_hash(desk: Desk) -> None:
     shutil.rmtree(desk.corpus.directory)
     desk.upstream.commit({"README.md": "two\n"})
     await desk.ingest()
-    assert desk.corpus.find(desk.region.content_hash, "README.md") == b"one\n"
+    assert desk.corpus.read_document_by_name(desk.region.content_hash, "README.md") == b"one\n"
     assert len(desk.names()) == 4
 
 
@@ -104,10 +104,10 @@ async def test_content_lost_during_a_build_is_fetched_again(desk: Desk) -> None:
         shutil.rmtree(desk.corpus.directory, ignore_errors=True)
 
 
-async def step(desk: Desk, worker: Ingest) -> None:
+async def step(desk: Desk, worker: IngestionWorker) -> None:
     """One decision of a worker, proposed."""
     due = await worker.decide(seen(desk.world))
-    assert isinstance(due, Step)
+    assert isinstance(due, WorkerStep)
     desk.world.solo.propose(due.transition, due.inputs, signer="ivy")
 
 
@@ -116,7 +116,7 @@ async def step(desk: Desk, worker: Ingest) -> None:
 
 async def test_forbidden_content_fails_with_a_reason(desk: Desk) -> None:
     desk.upstream.point(desk.upstream.tree(("120000", b"out", desk.upstream.blob(b"../../etc/passwd"))))
-    with pytest.raises(GaveUp, match="may leave the tree"):
+    with pytest.raises(WorkerGaveUp, match="may leave the tree"):
         await desk.ingest()
     assert desk.names() == ["SOURCES_RESOLVED", "FETCHED", "FAILED"]
     assert desk.region.phase == "DISCOVER" and "may leave the tree" in desk.region.last_error
@@ -124,9 +124,9 @@ async def test_forbidden_content_fails_with_a_reason(desk: Desk) -> None:
 
 async def test_a_missing_commit_fails_with_the_error_of_git(desk: Desk) -> None:
     desk.world.solo.propose(
-        "INGESTION_SOURCES_RESOLVED", {"sources": [str(Source(desk.url, "0" * 39 + "1"))]}, signer="ivy"
+        "INGESTION_SOURCES_RESOLVED", {"sources": [str(CommitSource(desk.url, "0" * 39 + "1"))]}, signer="ivy"
     )
-    with pytest.raises(GaveUp, match="git fetch"):
+    with pytest.raises(WorkerGaveUp, match="git fetch"):
         await desk.ingest()
     assert desk.names() == ["SOURCES_RESOLVED", "FAILED"]
 
@@ -135,7 +135,7 @@ async def test_a_missing_commit_fails_with_the_error_of_git(desk: Desk) -> None:
 async def test_a_restarted_worker_tries_again(desk: Desk) -> None:
     good = desk.upstream.git("rev-parse", "HEAD")
     desk.upstream.point(desk.upstream.tree())
-    with pytest.raises(GaveUp, match="the tree is empty"):
+    with pytest.raises(WorkerGaveUp, match="the tree is empty"):
         await desk.ingest()
     desk.upstream.git("update-ref", "refs/heads/main", good)
     assert await desk.ingest() is not None
@@ -144,13 +144,13 @@ async def test_a_restarted_worker_tries_again(desk: Desk) -> None:
 
 async def test_an_unreachable_repository_causes_no_proposal(desk: Desk) -> None:
     shutil.rmtree(desk.upstream.path)
-    with pytest.raises(GaveUp, match="git ls-remote"):
+    with pytest.raises(WorkerGaveUp, match="git ls-remote"):
         await desk.ingest()
     assert desk.names() == []
 
 
 async def test_a_follower_waits_for_a_commit_that_cannot_be_fetched_now(tmp_path: Path) -> None:
-    desk = Desk(tmp_path, bounds=Bounds(total_bytes=50_000))
+    desk = Desk(tmp_path, bounds=RepositoryLimits(total_bytes=50_000))
     desk.upstream.commit({"noise": Random(1).randbytes(100_000)})
     assert await desk.ingest(follow=True) is None
     assert desk.region.phase == "FETCH" and "the repository: git fetch" in desk.world.said[-1]
@@ -158,7 +158,7 @@ async def test_a_follower_waits_for_a_commit_that_cannot_be_fetched_now(tmp_path
 
 @pytest.mark.extended
 async def test_a_follower_gives_up_a_missing_commit(desk: Desk) -> None:
-    gone = Source(desk.url, "0" * 39 + "1")
+    gone = CommitSource(desk.url, "0" * 39 + "1")
     desk.world.solo.propose("INGESTION_SOURCES_RESOLVED", {"sources": [str(gone)]}, signer="ivy")
     assert await desk.ingest(follow=True) is None
     assert desk.names()[1:3] == ["FAILED", "SOURCES_RESOLVED"] and desk.region.phase == "READY"
@@ -167,7 +167,7 @@ async def test_a_follower_gives_up_a_missing_commit(desk: Desk) -> None:
 @pytest.mark.parametrize("source", ["ucxl://chorus:spec@demo/brief", f"git+https://example.org/a.git@{'a' * 40}"])
 async def test_an_ingestion_by_another_worker_is_left_alone(desk: Desk, source: str) -> None:
     desk.world.solo.propose("INGESTION_SOURCES_RESOLVED", {"sources": [source]}, signer="ivy")
-    with pytest.raises(GaveUp, match=r"ingesting .*, not file://"):
+    with pytest.raises(WorkerGaveUp, match=r"ingesting .*, not file://"):
         await desk.ingest()
 
 
@@ -187,13 +187,13 @@ async def test_content_missing_in_its_source_fails(desk: Desk) -> None:
     other = "sha256-" + "0" * 64
     await step(desk, desk.worker())
     desk.world.solo.propose("INGESTION_FETCHED", {"content_hash": other}, signer="ivy")
-    with pytest.raises(GaveUp, match=rf"its content is sha256-.*, not {other}"):
+    with pytest.raises(WorkerGaveUp, match=rf"its content is sha256-.*, not {other}"):
         await desk.ingest()
 
 
 async def test_a_project_without_a_repository_needs_one_as_an_argument(desk: Desk) -> None:
     desk.url = ""
-    with pytest.raises(GaveUp, match="name a repository"):
+    with pytest.raises(WorkerGaveUp, match="name a repository"):
         await desk.ingest()
 
 
@@ -201,9 +201,11 @@ async def test_a_project_without_a_repository_needs_one_as_an_argument(desk: Des
 async def test_a_second_run_says_what_it_leaves_as_it_is(desk: Desk) -> None:
     await desk.ingest()
     pinned = f"{desk.region.content_hash} is version 1"
-    assert await desk.ingest() == Done(pinned)
+    assert await desk.ingest() == WorkerDone(pinned)
     newest = desk.upstream.commit({"README.md": "two\n"})
-    assert await desk.ingest() == Done(f"{pinned}; main is now {newest}, which is not indexed: --follow does that")
+    assert await desk.ingest() == WorkerDone(
+        f"{pinned}; main is now {newest}, which is not indexed: --follow does that"
+    )
     shutil.rmtree(desk.upstream.path)
     found = await desk.ingest()
     assert found is not None and found.what.startswith(f"{pinned}; whether main is another one is not known: ")
@@ -220,7 +222,7 @@ async def test_a_follower_builds_the_next_version_while_the_pinned_one_stays(des
     assert await desk.ingest(follow=True) is None
     assert desk.region.content_version == 2 and desk.region.phase == "READY"
     assert desk.names()[4:] == ["REINDEX_REQUESTED", "FETCHED", "VALIDATED", "INDEXED"]
-    assert desk.corpus.find(first, "README.md") == b"one\n"
+    assert desk.corpus.read_document_by_name(first, "README.md") == b"one\n"
     assert "waiting for main to move on" in desk.world.said[-1]
 
 
@@ -314,7 +316,7 @@ async def test_a_follower_waits_if_the_project_is_quarantined_while_it_fetches(d
     worker, breach = desk.worker(follow=True), {"rule": "a-key", "severity": "high", "location": "a:1"}
     decide = worker.decide
 
-    async def slowly(seen: State | None) -> Step | Wait | Done:
+    async def slowly(seen: State | None) -> WorkerStep | WorkerWait | WorkerDone:
         due = await decide(seen)
         desk.world.solo.propose("POLICY_BREACHED", {"rationale": "a key", "findings": [breach]})
         return due
@@ -346,5 +348,5 @@ async def test_nothing_is_fetched_while_a_project_is_on_hold(desk: Desk) -> None
     desk.world.solo.propose("CONTROL_PAUSED", {"reason": "a story"})
     assert await desk.ingest() is None
     assert desk.names() == [] and desk.world.said[-1].startswith("waiting for an operator")
-    with pytest.raises(Missing):
-        desk.corpus.tree("sha256-" + "0" * 64)
+    with pytest.raises(ContentMissing):
+        desk.corpus.read_tree("sha256-" + "0" * 64)

@@ -10,8 +10,8 @@ import pytest
 
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
-from cluster.worker.common import Done, GaveUp, Step, Wait
-from cluster.worker.provision import NoAssets, Provisioning, Removal
+from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
+from cluster.worker.provision import NoAssetsWorker, ProvisioningWorker, TeardownWorker
 from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted
@@ -31,25 +31,28 @@ class Stage:
         self.solo.fact("capacity", "default", {"units_free": 9})
         self.said: list[str] = []
         self.steps: list[str] = []
-        self.ascent, self.descent = self.replaced(), Removal()
+        self.ascent, self.descent = self.replaced(), TeardownWorker()
 
-    def replaced(self) -> Provisioning:
+    def replaced(self) -> ProvisioningWorker:
         """A new worker without the memory of the previous one."""
-        self.ascent = Provisioning(WANTED, self.patience, self.clock, self.said.append)
+        self.ascent = ProvisioningWorker(WANTED, self.patience, self.clock, self.said.append)
         return self.ascent
 
     def look(self) -> State:
         regions = self.solo.regions()
-        projection = {name: json.loads(b"".join(state.served(regions, name))) for name in ("Environment", "Execution")}
+        projection = {
+            name: json.loads(b"".join(state.iter_region_json_chunks(regions, name)))
+            for name in ("Environment", "Execution")
+        }
         return State(self.solo.head(), regions.hlc_last.hlc, 1, "n1", "n1", "linearizable", projection)
 
-    async def ascend(self) -> Step | Wait | Done:
+    async def ascend(self) -> WorkerStep | WorkerWait | WorkerDone:
         return await self.ascent.decide(self.look())
 
-    async def descend(self) -> Step | Wait | Done:
+    async def descend(self) -> WorkerStep | WorkerWait | WorkerDone:
         return await self.descent.decide(self.look())
 
-    def take(self, due: Step) -> None:
+    def take(self, due: WorkerStep) -> None:
         signer = "op" if due.transition == "ENVIRONMENT_DEGRADED" else "pam"
         outcome = self.solo.propose(due.transition, due.inputs, signer=signer)
         assert isinstance(outcome, Accepted), outcome
@@ -72,17 +75,20 @@ class Stage:
                 assert isinstance(self.solo.propose(f"ENVIRONMENT_EFFECT_{done}", inputs), Accepted)
 
     async def go(
-        self, decide: Callable[[], Awaitable[Step | Wait | Done]], *, each: Callable[[], object] = lambda: None
-    ) -> Done:
+        self,
+        decide: Callable[[], Awaitable[WorkerStep | WorkerWait | WorkerDone]],
+        *,
+        each: Callable[[], object] = lambda: None,
+    ) -> WorkerDone:
         for _ in range(60):
             each()
             due = await decide()
             match due:
-                case Done():
+                case WorkerDone():
                     return due
-                case Step():
+                case WorkerStep():
                     self.take(due)
-                case Wait():
+                case WorkerWait():
                     self.answer()
         raise AssertionError(self.steps)
 
@@ -120,7 +126,7 @@ async def test_an_environment_in_any_state_can_be_torn_down_and_provisioned_agai
     stage = Stage()
     while len(stage.steps) < steps:
         due = await stage.ascend()
-        if isinstance(due, Step):
+        if isinstance(due, WorkerStep):
             stage.take(due)
         else:
             stage.answer()
@@ -135,13 +141,13 @@ async def test_a_partly_reverted_environment_is_fully_reverted_first() -> None:
     stage = Stage()
     while len(stage.steps) < 3:
         due = await stage.ascend()
-        if isinstance(due, Step):
+        if isinstance(due, WorkerStep):
             stage.take(due)
         else:
             stage.answer()
     stage.answer()
     due = await stage.descend()
-    assert isinstance(due, Step)
+    assert isinstance(due, WorkerStep)
     stage.take(due)
     stage.steps.clear()
     stage.replaced()
@@ -154,14 +160,14 @@ async def test_everything_is_reverted_if_the_receiver_does_not_answer_in_time() 
     stage = Stage(patience=30.0)
     for _ in range(2):
         due = await stage.ascend()
-        assert isinstance(due, Step)
+        assert isinstance(due, WorkerStep)
         stage.take(due)
-    assert isinstance(await stage.ascend(), Wait)
+    assert isinstance(await stage.ascend(), WorkerWait)
     stage.clock.now += 29.0
-    assert isinstance(await stage.ascend(), Wait)
+    assert isinstance(await stage.ascend(), WorkerWait)
     stage.clock.now += 2.0
     stage.steps.clear()
-    with pytest.raises(GaveUp, match="waited 30 s for the receipt for a; everything was reverted"):
+    with pytest.raises(WorkerGaveUp, match="waited 30 s for the receipt for a; everything was reverted"):
         await stage.go(stage.ascend)
     assert stage.steps == ["EFFECT_REVERT_REQUESTED", "DEPROVISIONED"]
     assert stage.phase == "ALLOCATE"
@@ -181,7 +187,7 @@ async def test_assets_allocated_by_others_are_not_changed() -> None:
     stage = Stage()
     other = {"assets": [{"name": "z", "kind": "vm", "units": 1}]}
     assert isinstance(stage.solo.propose("ENVIRONMENT_CAPACITY_ALLOCATED", other), Accepted)
-    with pytest.raises(GaveUp, match="other assets are allocated: z"):
+    with pytest.raises(WorkerGaveUp, match="other assets are allocated: z"):
         await stage.ascend()
 
 
@@ -189,7 +195,7 @@ async def test_an_environment_in_use_is_not_torn_down() -> None:
     stage = Stage()
     steer.drive(stage.solo, lambda regions: regions.execution.phase == "WORK")
     due = await stage.descend()
-    assert isinstance(due, Wait) and "WORK" in due.what
+    assert isinstance(due, WorkerWait) and "WORK" in due.what
 
 
 async def test_a_worker_that_builds_and_one_that_tears_down_come_to_an_end() -> None:
@@ -202,16 +208,16 @@ async def test_a_worker_that_builds_and_one_that_tears_down_come_to_an_end() -> 
         for decide in (stage.descend, stage.ascend):
             try:
                 due = await decide()
-            except GaveUp as error:
+            except WorkerGaveUp as error:
                 ended.append(str(error))
                 stage.replaced()
                 continue
-            if isinstance(due, Step):
+            if isinstance(due, WorkerStep):
                 stage.take(due)
-            elif isinstance(due, Wait):
+            elif isinstance(due, WorkerWait):
                 stage.answer()
     assert len(ended) == 1 and "somebody else takes the assets back" in ended[0]
-    assert isinstance(await stage.descend(), Done)
+    assert isinstance(await stage.descend(), WorkerDone)
     assert stage.phase == "READY" and stage.steps.count("DEPROVISIONED") == 1
 
 
@@ -221,7 +227,7 @@ async def test_an_environment_that_an_operator_took_out_of_service_is_not_taken_
     assert isinstance(stage.solo.propose("ENVIRONMENT_DEGRADED", {"reason": "maintenance"}, signer="op"), Accepted)
     for _ in range(3):
         due = await stage.ascend()
-        assert isinstance(due, Wait) and "an operator to put the environment back" in due.what
+        assert isinstance(due, WorkerWait) and "an operator to put the environment back" in due.what
         stage.clock.now += 60.0
 
 
@@ -230,14 +236,14 @@ async def test_where_a_receiver_is_known_an_operator_confirms_once_that_there_ar
     world.busy = False
     steer.drive(world.solo, lambda regions: regions.ingestion.phase == "READY")
     world.solo.fact("capacity", "default", {"units_free": 9})
-    due = await NoAssets("default", follow=False).decide(seen(world))
+    due = await NoAssetsWorker("default", follow=False).decide(seen(world))
     assert not isinstance(world.solo.propose(due.transition, due.inputs, signer="pam"), Accepted)
     assert "swoosh worker provision --project default --no-assets" in due.advice
-    await world.run("op", lambda _: NoAssets("default", follow=False))
-    assert isinstance(await NoAssets("default", follow=True).decide(seen(world)), Wait)
+    await world.run("op", lambda _: NoAssetsWorker("default", follow=False))
+    assert isinstance(await NoAssetsWorker("default", follow=True).decide(seen(world)), WorkerWait)
 
     world.solo.propose("ENVIRONMENT_HEALTHY", {"content_hash": world.solo.named("an earlier version")})
-    await world.run("pam", lambda _: NoAssets("default", follow=False))
+    await world.run("pam", lambda _: NoAssetsWorker("default", follow=False))
     assert world.regions.environment.basis == world.regions.ingestion.content_hash
 
 
@@ -245,7 +251,7 @@ async def test_an_environment_without_assets_is_torn_down_before_it_gets_some():
     stage = Stage()
     content = {"content_hash": stage.solo.regions().ingestion.content_hash}
     stage.solo.propose("ENVIRONMENT_HEALTHY", content, signer="op")
-    with pytest.raises(GaveUp, match=r"without assets.*--teardown"):
+    with pytest.raises(WorkerGaveUp, match=r"without assets.*--teardown"):
         await stage.ascend()
     await stage.go(stage.descend)
     assert "3 assets" in (await stage.go(stage.ascend)).what
@@ -254,5 +260,5 @@ async def test_an_environment_without_assets_is_torn_down_before_it_gets_some():
 async def test_assets_that_exist_are_not_declared_unneeded():
     world = World()
     steer.drive(world.solo, lambda regions: regions.environment.phase == "HEALTHCHECK")
-    with pytest.raises(GaveUp, match="--teardown"):
-        await NoAssets("default", follow=False).decide(seen(world))
+    with pytest.raises(WorkerGaveUp, match="--teardown"):
+        await NoAssetsWorker("default", follow=False).decide(seen(world))

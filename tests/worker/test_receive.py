@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.worker.receive import Directories, FileLedger, receiver_app
-from cluster.worker.receiver import Receiver
+from cluster.worker.receive import DirectoryAssetStore, FileLedger, build_receiver_app
+from cluster.worker.receiver import EffectReceiver
 from tests.helpers.full_disk import sync_no_directories
 from tests.worker.effects import DOWN, UP
 
@@ -24,7 +24,7 @@ async def served(root: Path, token: str = "") -> AsyncIterator[TestClient[Any, A
     assets = root / "assets"
     assets.mkdir(exist_ok=True)
     ledger = FileLedger(root / "ledger.jsonl")
-    app = receiver_app(Receiver(ledger, Directories(assets), units=10), token)
+    app = build_receiver_app(EffectReceiver(ledger, DirectoryAssetStore(assets), units=10), token)
     async with TestClient(TestServer(app)) as client:
         yield client
     ledger.close()
@@ -87,9 +87,9 @@ async def test_no_asset_name_leads_outside_the_root(tmp_path: Path, name: str) -
 
 
 async def test_two_names_have_two_directories(tmp_path: Path) -> None:
-    places = Directories(tmp_path)
+    places = DirectoryAssetStore(tmp_path)
     names = ["a", "A", "a/b", "a_b", "..", ".", "@a", "a:b", "x" * 128]
-    assert len({places.path("atlas", name) for name in names}) == len(names)
+    assert len({places.get_asset_path("atlas", name) for name in names}) == len(names)
 
 
 async def test_requests_without_the_token_are_refused(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from chaos.simulation.outside_systems import Ledger
 from cluster.runtime import exits
-from cluster.worker.receiver import Receiver
+from cluster.worker.receiver import EffectReceiver
 from swoosh.inputs import check_hashes
 from tests.helpers.receiver import Ground
 from tests.worker.effects import DOWN, UP
@@ -21,13 +21,13 @@ class Site:
         self.start()
 
     def start(self) -> None:
-        self.receiver = Receiver(self.ledger, self.ground, units=10)
+        self.receiver = EffectReceiver(self.ledger, self.ground, units=10)
 
     def ask(self, request: dict[str, Any], **change: Any) -> int:
-        return self.receiver.effect(json.dumps({**request, **change}).encode()).status
+        return self.receiver.handle_effect_request(json.dumps({**request, **change}).encode()).status
 
     def receipt(self, request: dict[str, Any]) -> str:
-        receipt: str = self.receiver.effect(json.dumps(request).encode()).document["receipt"]
+        receipt: str = self.receiver.handle_effect_request(json.dumps(request).encode()).document["receipt"]
         return receipt
 
 
@@ -72,7 +72,7 @@ def test_the_receiver_continues_from_its_ledger(site: Site) -> None:
     site.start()
     assert site.receipt(UP) == first
     assert site.ask(UP, term=4) == 409
-    assert site.receiver.capacity().document == {"units_free": 6}
+    assert site.receiver.report_capacity().document == {"units_free": 6}
     assert len(site.ledger) == 1
 
 
@@ -96,7 +96,7 @@ def test_a_crash_at_any_point_leaves_one_effect(site: Site, place: str, request_
     def die() -> None:
         raise Crash
 
-    exits.arm(place, 1, die)
+    exits.arm_failpoint(place, 1, die)
     with pytest.raises(Crash):
         site.ask(request_)
     site.start()
@@ -122,7 +122,7 @@ def _fails(project: str, asset: str) -> None:
 
 def test_requests_beyond_the_capacity_are_refused(site: Site) -> None:
     assert site.ask(UP, units=7) == 200
-    assert site.receiver.capacity().document == {"units_free": 3}
+    assert site.receiver.report_capacity().document == {"units_free": 3}
     assert site.ask(UP, asset="vm-2") == 503
     assert site.ask(UP, asset="vm-1", units=7) == 200, "what stands is not counted against itself"
     assert site.ask(DOWN) == 200
@@ -157,12 +157,12 @@ def test_malformed_members_are_refused(site: Site, change: dict[str, Any]) -> No
 
 
 def test_other_input_than_a_request_is_refused(site: Site) -> None:
-    assert site.receiver.effect(b"").status == site.receiver.effect(b"[1]").status == 400
+    assert site.receiver.handle_effect_request(b"").status == site.receiver.handle_effect_request(b"[1]").status == 400
 
 
 def test_the_health_of_a_project_is_that_of_its_worst_asset(site: Site) -> None:
     def health() -> object:
-        return site.receiver.health("atlas").document["status"]
+        return site.receiver.report_health("atlas").document["status"]
 
     assert health() == "red", "nothing stands"
     site.ask(UP)
@@ -171,5 +171,5 @@ def test_the_health_of_a_project_is_that_of_its_worst_asset(site: Site) -> None:
     site.ground.faults["atlas", "vm-2"] = ("amber", "hot")
     assert health() == "amber"
     site.ground.faults["atlas", "vm-1"] = ("red", "gone")
-    assert site.receiver.health("atlas").document == {"status": "red", "detail": "gone; hot"}
-    assert site.receiver.health("lyra").document["status"] == "red"
+    assert site.receiver.report_health("atlas").document == {"status": "red", "detail": "gone; hot"}
+    assert site.receiver.report_health("lyra").document["status"] == "red"

@@ -12,25 +12,40 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from cluster.config import inherited
-from cluster.network.repositories import repository_of
+from cluster.config import copy_env_variables
+from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import SystemClock
 from cluster.worker import validation
-from cluster.worker.content import SUBMODULE, Entry
+from cluster.worker.content import SUBMODULE, ContentTreeEntry
 from cluster.worker.corpus import Corpus
-from cluster.worker.repository import INHERITED, Bounds, Git, Source, Unfit, Unreachable
+from cluster.worker.repository import (
+    INHERITED_GIT_VARIABLES,
+    CommitSource,
+    GitRepositoryReader,
+    RepositoryLimits,
+    RepositoryUnreachable,
+    UnacceptableContent,
+)
 from tests.helpers.gits import Repository, git
 from tests.helpers.web import served
 
 
-async def read(repository: Repository, tmp_path: Path, bounds: Bounds | None = None) -> list[Entry]:
+async def read(
+    repository: Repository, tmp_path: Path, bounds: RepositoryLimits | None = None
+) -> list[ContentTreeEntry]:
     """What a worker finds at the end of the branch."""
     reader, corpus = git(bounds), Corpus(tmp_path / "corpus")
-    return corpus.tree(await reader.read(await reader.resolve(repository_of(str(repository.path)), "main"), corpus))
+    return corpus.read_tree(
+        await reader.fetch_into_corpus(
+            await reader.resolve_ref(parse_repository_address(str(repository.path)), "main"), corpus
+        )
+    )
 
 
-def fault_of(entries: list[Entry], corpus: Corpus) -> str | None:
-    return validation.reason(validation.faults(entries, lambda link: corpus.document(link.hash)))
+def fault_of(entries: list[ContentTreeEntry], corpus: Corpus) -> str | None:
+    return validation.summarize_problems(
+        validation.find_tree_problems(entries, lambda link: corpus.read_document(link.hash))
+    )
 
 
 @pytest.fixture
@@ -44,41 +59,41 @@ def repository(tmp_path: Path) -> Repository:
 
 
 async def test_branches_tags_and_commits_are_resolved(repository: Repository) -> None:
-    url = repository_of(str(repository.path))
+    url = parse_repository_address(str(repository.path))
     first = repository.git("rev-parse", "HEAD")
     repository.git("tag", "--annotate", "v1", "--message", "one")
     repository.git("branch", "nested/main")
     repository.git("branch", "main\u2028/main")
     second = repository.commit({"README.md": "again\n"})
-    found = {ref: (await git().resolve(url, ref)).commit for ref in ("main", "HEAD", "v1", "refs/tags/v1", first)}
+    found = {ref: (await git().resolve_ref(url, ref)).commit for ref in ("main", "HEAD", "v1", "refs/tags/v1", first)}
     assert found == {"main": second, "HEAD": second, "v1": first, "refs/tags/v1": first, first: first}
 
 
 @pytest.mark.parametrize("ref", ["nowhere", "--upload-pack=touch", "a b", "ma*", ""])
 async def test_an_unknown_or_invalid_ref_gives_an_error(repository: Repository, ref: str) -> None:
-    with pytest.raises(Unreachable):
-        await git().resolve(repository_of(str(repository.path)), ref)
+    with pytest.raises(RepositoryUnreachable):
+        await git().resolve_ref(parse_repository_address(str(repository.path)), ref)
 
 
 async def test_a_missing_repository_gives_an_error(tmp_path: Path) -> None:
-    with pytest.raises(Unreachable, match=r"does not (appear|exist)"):
-        await git().resolve(repository_of(str(tmp_path / "nothing")), "main")
+    with pytest.raises(RepositoryUnreachable, match=r"does not (appear|exist)"):
+        await git().resolve_ref(parse_repository_address(str(tmp_path / "nothing")), "main")
 
 
 async def test_a_commit_can_be_read_after_its_branch_has_moved(repository: Repository, tmp_path: Path) -> None:
-    url, corpus = repository_of(str(repository.path)), Corpus(tmp_path / "corpus")
-    source = await git().resolve(url, "main")
+    url, corpus = parse_repository_address(str(repository.path)), Corpus(tmp_path / "corpus")
+    source = await git().resolve_ref(url, "main")
     repository.commit({"README.md": "later\n"})
-    found = await git().read(source, corpus)
-    assert corpus.find(found, "README.md") == b"hello\n"
+    found = await git().fetch_into_corpus(source, corpus)
+    assert corpus.read_document_by_name(found, "README.md") == b"hello\n"
 
 
 def test_a_source_is_read_back_from_its_text() -> None:
     for repository in ("https://example.org/a.git", "git@example.org:a.git", "file:///srv/a"):
         for commit in ("a" * 40, "b" * 64):
-            assert Source.parse(str(Source(repository, commit))) == Source(repository, commit)
-    assert Source.parse("ucxl://chorus:spec@demo/brief") is None
-    assert Source.parse("git+https://example.org/a.git@main") is None
+            assert CommitSource.parse(str(CommitSource(repository, commit))) == CommitSource(repository, commit)
+    assert CommitSource.parse("ucxl://chorus:spec@demo/brief") is None
+    assert CommitSource.parse("git+https://example.org/a.git@main") is None
 
 
 @pytest.mark.parametrize(
@@ -98,16 +113,16 @@ def test_a_source_is_read_back_from_its_text() -> None:
 )
 def test_an_invalid_repository_address_is_refused(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
-        repository_of(text)
+        parse_repository_address(text)
 
 
 async def test_git_is_limited_to_the_allowed_protocols(tmp_path: Path) -> None:
     """If a git configuration rewrites an address to a program, that program is not run."""
     trace = tmp_path / "ran"
     (tmp_path / ".gitconfig").write_text(f'[url "ext::touch {trace} #"]\n\tinsteadOf = https://example.org/\n')
-    reader = Git(SystemClock(), {**inherited(*INHERITED), "HOME": str(tmp_path)})
-    with pytest.raises(Unreachable, match="transport 'ext' not allowed"):
-        await reader.resolve("https://example.org/a.git", "main")
+    reader = GitRepositoryReader(SystemClock(), {**copy_env_variables(*INHERITED_GIT_VARIABLES), "HOME": str(tmp_path)})
+    with pytest.raises(RepositoryUnreachable, match="transport 'ext' not allowed"):
+        await reader.resolve_ref("https://example.org/a.git", "main")
     assert not trace.exists()
 
 
@@ -117,23 +132,23 @@ async def test_git_is_limited_to_the_allowed_protocols(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("bounds", "why"),
     [
-        (Bounds(documents=1), "more than 1 documents"),
-        (Bounds(document_bytes=7), "a document of 8 bytes"),
-        (Bounds(total_bytes=10_000, document_bytes=9_000), "more than 10000 bytes"),
+        (RepositoryLimits(documents=1), "more than 1 documents"),
+        (RepositoryLimits(document_bytes=7), "a document of 8 bytes"),
+        (RepositoryLimits(total_bytes=10_000, document_bytes=9_000), "more than 10000 bytes"),
     ],
 )
 async def test_content_that_is_too_large_is_refused(
-    repository: Repository, tmp_path: Path, bounds: Bounds, why: str
+    repository: Repository, tmp_path: Path, bounds: RepositoryLimits, why: str
 ) -> None:
     repository.commit({f"same-{number}": "x" * 6_000 for number in range(2)} if bounds.total_bytes == 10_000 else {})
-    with pytest.raises(Unfit, match=why):
+    with pytest.raises(UnacceptableContent, match=why):
         await read(repository, tmp_path, bounds)
 
 
 async def test_a_pack_larger_than_the_bound_is_cut_off(repository: Repository, tmp_path: Path) -> None:
     repository.commit({"noise": random.Random(1).randbytes(200_000)})
-    with pytest.raises(Unreachable, match="git fetch"):
-        await read(repository, tmp_path, Bounds(total_bytes=100_000))
+    with pytest.raises(RepositoryUnreachable, match="git fetch"):
+        await read(repository, tmp_path, RepositoryLimits(total_bytes=100_000))
 
 
 @pytest.mark.extended
@@ -143,15 +158,15 @@ async def test_a_tree_that_expands_without_end_is_refused(repository: Repository
     for _ in range(10):
         held = repository.tree(*(("40000", b"%d" % number, held) for number in range(10)))
     repository.point(held)
-    with pytest.raises(Unfit, match="more than 20000 documents"):
+    with pytest.raises(UnacceptableContent, match="more than 20000 documents"):
         await read(repository, tmp_path)
 
 
 async def test_a_silent_server_is_given_up() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        with pytest.raises(Unreachable, match=r"longer than 0\.5 s"):
-            await git(Bounds(seconds=0.5)).resolve(f"git://127.0.0.1:{port}/a.git", "main")
+        with pytest.raises(RepositoryUnreachable, match=r"longer than 0\.5 s"):
+            await git(RepositoryLimits(seconds=0.5)).resolve_ref(f"git://127.0.0.1:{port}/a.git", "main")
 
 
 async def test_no_password_is_sent_to_a_server_that_asks_for_one() -> None:
@@ -163,8 +178,8 @@ async def test_no_password_is_sent_to_a_server_that_asks_for_one() -> None:
     app = web.Application()
     app.router.add_get("/{path:.*}", guarded)
     async with served(app) as url:
-        with pytest.raises(Unreachable, match="could not read Username"):
-            await git().resolve(f"{url}/a.git", "main")
+        with pytest.raises(RepositoryUnreachable, match="could not read Username"):
+            await git().resolve_ref(f"{url}/a.git", "main")
 
 
 # --- nothing runs -----------------------------------------------------------------------------------------------------
@@ -191,7 +206,7 @@ async def test_submodules_are_listed_and_not_followed(repository: Repository, tm
     entries = await read(repository, tmp_path)
     corpus = Corpus(tmp_path / "corpus")
     (lib,) = [e for e in entries if e.kind == SUBMODULE]
-    assert (lib.path, corpus.document(lib.hash)) == (b"lib", inner.encode())
+    assert (lib.path, corpus.read_document(lib.hash)) == (b"lib", inner.encode())
     assert fault_of(entries, corpus) is None
 
 
@@ -259,7 +274,7 @@ async def test_dangerous_file_names_are_refused_by_name(tmp_path: Path, name: st
 
 @pytest.mark.parametrize("target", [b"b", b"../b", b"../../b/c", b"..", b"./b"])
 def test_links_within_the_tree_are_accepted(target: bytes) -> None:
-    assert validation.link_fault(b"x/y/a", target) is None
+    assert validation.find_link_problem(b"x/y/a", target) is None
 
 
 async def test_a_fetch_leaves_no_files(repository: Repository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -273,5 +288,7 @@ async def test_a_git_lfs_pointer_is_named(repository: Repository, tmp_path: Path
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 12345\n"
     repository.commit({"logo.png": pointer, "notes.md": "version https://git-lfs.github.com/ is a line in a pointer"})
     corpus = Corpus(tmp_path / "corpus")
-    found = await git().read(await git().resolve(repository_of(str(repository.path)), "main"), corpus)
-    assert (fault_of(corpus.tree(found), corpus) or "").startswith("'logo.png' is a Git LFS pointer")
+    found = await git().fetch_into_corpus(
+        await git().resolve_ref(parse_repository_address(str(repository.path)), "main"), corpus
+    )
+    assert (fault_of(corpus.read_tree(found), corpus) or "").startswith("'logo.png' is a Git LFS pointer")

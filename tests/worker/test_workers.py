@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from chaos.workload.steer import TOOLS
-from cluster.network.repositories import repository_of
-from cluster.worker.common import Done
+from cluster.network.repositories import parse_repository_address
+from cluster.worker.common import WorkerDone
 from cluster.worker.corpus import Corpus
-from cluster.worker.ingest import Ingest
-from cluster.worker.repository import Bounds
-from cluster.worker.run import Orders, Run
+from cluster.worker.ingest import IngestionWorker
+from cluster.worker.repository import RepositoryLimits
+from cluster.worker.run import ExecutionSettings, ExecutionWorker
 from tests.helpers.gits import Repository, git
 from tests.helpers.worker_world import Killed, World
 
@@ -35,13 +35,15 @@ def upstream(tmp_path_factory: pytest.TempPathFactory) -> Repository:
     return made
 
 
-async def carry(world: World, repository: Repository, work: Path, *, bounds: Bounds | None = None) -> Done:
+async def carry(
+    world: World, repository: Repository, work: Path, *, bounds: RepositoryLimits | None = None
+) -> WorkerDone:
     """Both workers, one after the other, as a shell script would call them."""
     corpus = Corpus(work)
-    ingest = Ingest(git(bounds), corpus, repository=repository_of(str(repository.path)))
+    ingest = IngestionWorker(git(bounds), corpus, repository=parse_repository_address(str(repository.path)))
     await world.run("ivy", lambda _: ingest)
-    orders = Orders(TOOLS, terms={"claim_beats": 8})
-    return await world.run("pam", lambda client: Run(client, "default", corpus, orders, world))
+    orders = ExecutionSettings(TOOLS, terms={"claim_beats": 8})
+    return await world.run("pam", lambda client: ExecutionWorker(client, "default", corpus, orders, world))
 
 
 @pytest.mark.parametrize("windows", ["always_open", "tidal", "backbeat"])
@@ -55,7 +57,7 @@ async def test_a_repository_becomes_a_submission_and_the_next_window(
     assert execution.phase == "PLAN" and "was delivered" in done.what
     (submission,) = execution.submissions
     assert execution.history == (submission.plan_hash,)
-    delivery = Corpus(tmp_path).document(submission.artifacts[0].removeprefix("sha256-"))
+    delivery = Corpus(tmp_path).read_document(submission.artifacts[0].removeprefix("sha256-"))
     assert b'"build-it":{"evidence":"ucxl://evidence/build-it"' in delivery
     steps = [record for record in world.wal() if record["transition_name"].startswith("EXECUTION")]
     assert {step["transition_name"] for step in steps if not step["window_id"]} == {"EXECUTION_TASK_COMPLETED"}
@@ -100,14 +102,14 @@ async def test_workers_killed_at_any_proposal_continue_from_the_state_of_the_pro
 async def test_a_worker_killed_between_two_files_finishes_its_work(
     upstream: Repository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    keep, left = Corpus.keep, iter([True, False])
+    keep, left = Corpus.store_document, iter([True, False])
 
     def dying(corpus: Corpus, data: bytes) -> str:
         if next(left, True):
             return keep(corpus, data)
         raise Killed
 
-    monkeypatch.setattr(Corpus, "keep", dying)
+    monkeypatch.setattr(Corpus, "store_document", dying)
     world = World()
     with pytest.raises(Killed):
         await carry(world, upstream, tmp_path)

@@ -29,10 +29,10 @@ from chaos.simulation.agents.truth import (
     World,
     key_of,
 )
-from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.status import task_wording
 from swoosh import budgets
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
 from swoosh.wal import WalRecord
@@ -87,7 +87,7 @@ class AgentChecks:
         for clone in world.clones:
             clone.on_remove, clone.on_publish = self._on_remove, self._on_publish
 
-    def on_entry(self, before: Seen, records: Sequence[WalRecord]) -> None:
+    def on_entry(self, before: BoardSnapshot, records: Sequence[WalRecord]) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         for record in records:
             if record.signer == self._person and not record.idem_key.startswith(PERSON_KEYS):
@@ -288,7 +288,11 @@ class AgentChecks:
             name
             for name, task in tasks.items()
             if (task.state in (TaskState.DONE, TaskState.ACCEPTED) and not task.is_finished)
-            or (task.state in (TaskState.OPEN, TaskState.CLAIMED) and name not in gave_up and not task.waits_for(tasks))
+            or (
+                task.state in (TaskState.OPEN, TaskState.CLAIMED)
+                and name not in gave_up
+                and not task.list_blocking_dependencies(tasks)
+            )
         }
 
     # --- progress -----------------------------------------------------------------------------------------------------
@@ -300,10 +304,12 @@ class AgentChecks:
         needy = [name for name, task in waiting.items() if self.needs_a_person(name, task)]
         needy += self._world.accepted  # or else the mergers would not be at rest
         for name, task in waiting.items():
-            is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
+            is_behind = task.state == TaskState.OPEN and (task.list_blocking_dependencies(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
-            if not task_wording.cause(name, board, workers=Workers.of(self._world.pools, self._world.now_ms)):
+            if not task_wording.explain_task_wait(
+                name, board, workers=PresentWorkers.from_announced_pools(self._world.pools, self._world.now_ms)
+            ):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 
     def needs_a_person(self, name: str, task: BoardTask) -> bool:
@@ -321,7 +327,7 @@ class AgentChecks:
 
     def lacks_a_worker(self, task: BoardTask) -> bool:
         """Whether the task could begin, if a worker had its labels."""
-        is_ready = task.state == TaskState.OPEN and not task.waits_for(self._world.board.tasks)
+        is_ready = task.state == TaskState.OPEN and not task.list_blocking_dependencies(self._world.board.tasks)
         return bool(is_ready and task.labels) and not any(_can_take(each, task) for each in self._world.worker_labels())
 
     def looks_like_a_broken_command(self, name: str, task: BoardTask) -> bool:

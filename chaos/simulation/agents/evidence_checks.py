@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from chaos.simulation.agents.truth import Guarantee, ProgramRun, World
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, BoardTask, RunKind, RunOutcome, TaskState
 
 SENT_BACK = "failing work that went back to its session"
@@ -38,7 +38,7 @@ class EvidenceChecks:
         self.counts: Counter[str] = Counter()
         world.on_run.append(self._on_run)
 
-    def on_entry(self, before: Seen) -> None:
+    def on_entry(self, before: BoardSnapshot) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         for name, new in self._world.board.tasks.items():
             was_claimed = before.tasks.get(name, new).state == TaskState.CLAIMED

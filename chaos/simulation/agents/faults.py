@@ -11,7 +11,7 @@ from chaos.simulation.agents.pools import PoolProcess
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import BASE, TARGET, World
 from chaos.simulation.plan import Step
-from cluster.agents.policy.runs import Unavailability
+from cluster.agents.policy.runs import AgentUnavailability
 from swoosh.state import AttemptCause, AttemptRole
 
 CALLS_MAX = 10
@@ -149,9 +149,9 @@ class AgentFaults:
     def _do_limit(self, process: PoolProcess, step: Step) -> None:
         reset_ms = self._context.clock.wall_us() // 1000 + round(step.seconds * 1000)
         is_told = self._context.chance.at("tells the reset", step.at) < 0.6
-        why = Unavailability(AttemptCause.LIMIT, "You have hit your usage limit", reset_ms if is_told else None)
+        why = AgentUnavailability(AttemptCause.LIMIT, "You have hit your usage limit", reset_ms if is_told else None)
         self._for_a_time(step, process.terminal.account, "unavailable", why, None)
 
     def _do_logout(self, process: PoolProcess, step: Step) -> None:
-        why = Unavailability(AttemptCause.LOGIN, "Invalid API key; please log in")
+        why = AgentUnavailability(AttemptCause.LOGIN, "Invalid API key; please log in")
         self._for_a_time(step, process.terminal.account, "unavailable", why, None)

@@ -8,38 +8,40 @@ from typing import Any
 from chaos.simulation.mutants import wrap
 from cluster.agents.pull_requests.policy import delivery
 from cluster.agents.pull_requests.policy.branch import BranchCommit
-from cluster.agents.pull_requests.policy.delivery import Arrival, PeoplesWork, Plan
-from cluster.agents.pull_requests.trials import PullTrials
-from cluster.agents.pull_requests.writer import PullWriter
+from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, MergeCompleteness, Plan
+from cluster.agents.pull_requests.trials import DeliveryTrialRunner
+from cluster.agents.pull_requests.writer import PullCommitWriter
 
 
 def hide_rework_in_a_merge() -> None:
     """Rework on top of people's commits is a merge commit, and nobody compares the result of a rebase with it."""
 
     def make(original: Any) -> Any:
-        async def deliver(self: PullWriter, name: Any, result: Any, parent: str, message: str, *, sign: bool) -> Any:
+        async def deliver(
+            self: PullCommitWriter, name: Any, result: Any, parent: str, message: str, *, sign: bool
+        ) -> Any:
             commit, repository = await original(self, name, result, parent, message, sign=sign), self._repository
             is_on_top = any(each.id == parent for each in await repository.history(parent, without=[await _base(self)]))
             return await repository.commit(result.tree, [parent, await _base(self)], message) if is_on_top else commit
 
         return deliver
 
-    wrap(PullWriter, "_deliver", make)
+    wrap(PullCommitWriter, "_write_submission_commit", make)
     trust_each_merge()
 
 
-async def _base(writer: PullWriter) -> str:
+async def _base(writer: PullCommitWriter) -> str:
     return (await writer._repository.tips("main"))["main"]
 
 
 def trust_each_merge() -> None:
     """Whatever the forge has merged counts as the task's change."""
-    wrap(delivery, "arrival", lambda _: lambda *_, **__: Arrival.WHOLE)
+    wrap(delivery, "classify_merge_completeness", lambda _: lambda *_, **__: MergeCompleteness.WHOLE)
 
 
 def push_over_people() -> None:
     """Commits of people count as SWOOSH's own."""
-    wrap(BranchCommit, "is_peoples", lambda _: False)
+    wrap(BranchCommit, "has_human_work", lambda _: False)
 
 
 def rebuild_without_later_commits() -> None:
@@ -52,30 +54,34 @@ def rebuild_without_later_commits() -> None:
 
         return plan
 
-    wrap(delivery, "plan", make)
+    wrap(delivery, "plan_branch_update", make)
 
 
 def rerun_for_each_rebuild() -> None:
     """A request whose dependencies have changed goes back to an agent."""
 
     def make(original: Any) -> Any:
-        async def run(self: PullTrials, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any) -> Any:
+        async def run(
+            self: DeliveryTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
+        ) -> Any:
             if snapshot.waiting[branch.task].is_delivered:
-                return PeoplesWork(branch.tip or target.tip)
+                return HumanCommitObstacle(branch.tip or target.tip)
             return await original(self, snapshot, target, branch, *more, **how)
 
         return run
 
-    wrap(PullTrials, "run", make)
+    wrap(DeliveryTrialRunner, "run_trial", make)
 
 
 def rerun_for_ever() -> None:
     """Each delivery finds another conflict, so that no rerun costs a try."""
 
     def make(_: Any) -> Any:
-        async def run(self: PullTrials, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any) -> Any:
-            return PeoplesWork(snapshot.waiting[branch.task].commit)
+        async def run(
+            self: DeliveryTrialRunner, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any
+        ) -> Any:
+            return HumanCommitObstacle(snapshot.waiting[branch.task].commit)
 
         return run
 
-    wrap(PullTrials, "run", make)
+    wrap(DeliveryTrialRunner, "run_trial", make)

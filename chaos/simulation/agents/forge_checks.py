@@ -14,7 +14,7 @@ from chaos.simulation.agents.git import Tree, lines
 from chaos.simulation.agents.maintainer import Maintainer
 from chaos.simulation.agents.merge_checks import MergeChecks
 from chaos.simulation.agents.truth import BASE, SECRET, Guarantee, ProgramRun, World
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, TaskState
 
 STACKED, REBUILT_REQUEST = "task begun on an open request", "request rebuilt without an agent"
@@ -54,7 +54,7 @@ class ForgeChecks(MergeChecks):
 
     # --- entries of the log -------------------------------------------------------------------------------------------
 
-    def on_entry(self, before: Seen) -> None:
+    def on_entry(self, before: BoardSnapshot) -> None:
         for name, new in self._world.board.tasks.items():
             old = before.tasks.get(name, new)
             if new.state == TaskState.ACCEPTED != old.state and new.commit:
@@ -120,7 +120,7 @@ class ForgeChecks(MergeChecks):
         """The base branch has each line of each merged task, once."""
         world = self._world
         found = self._lines(world.branches[BASE])
-        for name in world.board.in_state(TaskState.MERGED):
+        for name in world.board.list_in_states(TaskState.MERGED):
             if wrong := sorted(
                 line
                 for line in self._own_lines(world.board.tasks[name].commit)

@@ -16,7 +16,7 @@ from chaos.simulation.agents.merge_repository import MERGER
 from chaos.simulation.agents.truth import TARGET, Guarantee, World
 from cluster.agents.receipts.audit import MERGER_EMAIL, AuditedHistory, AuditRequirements, audit_history
 from cluster.agents.receipts.format import RawCommit
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, TaskState
 
 BATCH, BISECTION = "batch of 8 or more", "bisection of 4 or more levels"
@@ -77,7 +77,7 @@ class MergeChecks:
         self.counts["restored"] += restores
         world.on_new_tip()
 
-    def _on_new_merges(self, merger: str, tip: str, boards: Sequence[Seen]) -> None:
+    def _on_new_merges(self, merger: str, tip: str, boards: Sequence[BoardSnapshot]) -> None:
         world, objects = self._world, self._objects
         line = list(objects.first_parents(tip))
         merges = {commit: each for commit in line if (each := self._submission_in(commit))}
@@ -120,7 +120,7 @@ class MergeChecks:
 
     # --- entries of the log -------------------------------------------------------------------------------------------
 
-    def on_entry(self, before: Seen) -> None:
+    def on_entry(self, before: BoardSnapshot) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         world = self._world
         for name, new in world.board.tasks.items():
@@ -217,7 +217,7 @@ class MergeChecks:
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
         on_target = self._work_in(tip)
-        for name in world.board.in_state(TaskState.MERGED):
+        for name in world.board.list_in_states(TaskState.MERGED):
             task = world.board.tasks[name]
             if task.commit not in on_target | world.deleted and not task.taken:  # see HistoryChecks for taken work
                 self._broken(Guarantee.TARGET_KEPT, f"{name} is MERGED, but the target lacks it")
@@ -227,7 +227,7 @@ class MergeChecks:
         discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
         if back := objects.history(tip) & discarded:
             self._broken(Guarantee.TARGET_KEPT, f"the target has the discarded {self._named(back)}")
-        for name in world.board.in_state(TaskState.DROPPED):
+        for name in world.board.list_in_states(TaskState.DROPPED):
             submission = world.board.tasks[name].commit
             if submission in discarded and objects.files(tip).get(name, "") == objects.files(submission).get(name):
                 self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded file of {name}")
@@ -246,7 +246,7 @@ class MergeChecks:
         proven = {each.commit for each in found.merges if each.checked_at and self._has_passed(each.checked_at)}
         self.counts["receipt verified"] += len(found.merges)
         is_cut = any(not objects.contains(later, earlier) for earlier, later in pairwise(world.tips))
-        for name in [] if is_cut else world.board.in_state(TaskState.MERGED):  # a rewind may cut a batch
+        for name in [] if is_cut else world.board.list_in_states(TaskState.MERGED):  # a rewind may cut a batch
             if world.board.tasks[name].merged not in proven:
                 self._broken(Guarantee.CHECKED, f"the audit finds no checked commit for {name}")
 

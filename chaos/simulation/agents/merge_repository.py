@@ -15,14 +15,14 @@ from chaos.simulation.agents.repository import Clone
 from cluster.agents.checks.result import CheckResult
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
-from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.state import TaskRules
 
 MERGER, PERSON = "swoosh", "person"
 """The authors of commits that no agent has written."""
-_COMMITTERS = {MERGER: Committer.MERGER, PERSON: Committer.PERSON}
+_COMMITTERS = {MERGER: CommitterKind.MERGER, PERSON: CommitterKind.PERSON}
 
 
 class FakeMergeRepository:
@@ -152,17 +152,17 @@ class FakeMergeRepository:
             history = self._objects.history
             return self._objects.newest((history(commit) & history(*others)) - history(*tips))
 
-    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
+    async def read_commits(self, names: Sequence[str]) -> list[HistoryCommit]:
         async with self._call("commits"):
             return [self._described(name) for name in names if self._has(name)]
 
-    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+    async def read_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
         async with self._call("edits"):
             return {each: self._edits(each) for each in changes}
 
-    async def compute_change_id(self, change: Change) -> str:
+    async def compute_change_id(self, change: CommitChange) -> str:
         async with self._call("change_id"):
-            return digest_hex("change", repr(sorted(self._edits(change))).encode())
+            return compute_hex_digest("change", repr(sorted(self._edits(change))).encode())
 
     async def tree(self, commit: str) -> str:
         async with self._call("tree"):
@@ -182,7 +182,7 @@ class FakeMergeRepository:
         first_parent: bool = True,
         paths: Sequence[str] = (),
         most: int = 0,
-    ) -> list[Commit]:
+    ) -> list[HistoryCommit]:
         async with self._call("history"):
             self._require(tip, *without)
             objects, excluded = self._objects, self._objects.history(*without)
@@ -206,7 +206,7 @@ class FakeMergeRepository:
             return TrialMerge(merged, objects.commits[merged].tree)
 
     async def apply(
-        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+        self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
         async with self._call("apply"):
             self._require(onto)
@@ -280,11 +280,11 @@ class FakeMergeRepository:
         if self._clone.is_disk_full:
             raise RepositoryError("No space left on device; delete something")
 
-    def _sides(self, change: Change) -> tuple[Tree, Tree]:
+    def _sides(self, change: CommitChange) -> tuple[Tree, Tree]:
         self._require(*filter(None, change))
         return self._objects.files(change.before) if change.before else {}, self._objects.files(change.after)
 
-    def _edits(self, change: Change) -> frozenset[FileEdit]:
+    def _edits(self, change: CommitChange) -> frozenset[FileEdit]:
         old, new = self._sides(change)
         return frozenset(FileEdit(path, repr(old.get(path)), repr(new.get(path))) for path in changed_paths(old, new))
 
@@ -293,7 +293,7 @@ class FakeMergeRepository:
         before = objects.files(objects.base_of(commit)) if objects.commits[commit].parents else {}
         return any(path in paths for path in changed_paths(before, objects.files(commit)))
 
-    def _described(self, name: str) -> Commit:
+    def _described(self, name: str) -> HistoryCommit:
         commit = self._objects.commits[name]
-        committer = _COMMITTERS.get(commit.author, Committer.AGENT)
-        return Commit(name, commit.tree, commit.parents, commit.message, committer)
+        committer = _COMMITTERS.get(commit.author, CommitterKind.AGENT)
+        return HistoryCommit(name, commit.tree, commit.parents, commit.message, committer)

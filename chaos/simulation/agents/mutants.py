@@ -33,21 +33,21 @@ from cluster.agents.merge_queue.policy.decision import (
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.policy.attempts import agent_requests, outcomes, replies, supervision
-from cluster.agents.policy.attempts.availability import Availability
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.merging.check_results import Results
-from cluster.agents.policy.merging.target import Drift, Remedy, Target
+from cluster.agents.policy.attempts.availability import CommandAvailability
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
+from cluster.agents.policy.merging.target import BranchDrift, DriftRemedy, TargetBranchState
 from cluster.agents.policy.plans import sync
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import Workers
+from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.runner import planning, planning_prompt, prompts
-from cluster.agents.runner.attempt import Attempt, ClaimLost
+from cluster.agents.runner.attempt import ClaimLost, TaskAttempt
 from cluster.agents.runner.worker import Worker
 from cluster.agents.target_branch import keeper
 from cluster.agents.target_branch.keeper import TargetKeeper
 from swoosh import budgets, catalog
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
@@ -64,41 +64,43 @@ def _without_guard(name: str) -> Callable[[], None]:
 
 def _ignore_a_lost_claim() -> None:
     def make(original: Any) -> Any:
-        async def heartbeat(self: Attempt, note: str = "") -> None:
+        async def heartbeat(self: TaskAttempt, note: str = "") -> None:
             with suppress(ClaimLost):
                 await original(self, note)
 
         return heartbeat
 
-    wrap(Attempt, "heartbeat", make)
-    _always(supervision, "why_lost", None)()
+    wrap(TaskAttempt, "send_heartbeat", make)
+    _always(supervision, "detect_lost_claim", None)()
 
 
 def _delete_what_is_not_saved() -> None:
-    wrap(Attempt, "is_published", lambda _: True)
+    wrap(TaskAttempt, "is_published", lambda _: True)
 
 
 def _save_only_finished_work() -> None:
-    async def discard(self: Worker, attempt: Attempt, *_: object, **__: object) -> None:
+    async def discard(self: Worker, attempt: TaskAttempt, *_: object, **__: object) -> None:
         if attempt.workspace is not None:
             await attempt.workspace.remove()
 
-    wrap(Worker, "_step_aside", lambda _: discard)
+    wrap(Worker, "_abandon_attempt", lambda _: discard)
 
 
 def _approve_a_quotation() -> None:
     def make(original: Any) -> Any:
-        return lambda reply: replies.Approval() if "APPROVED" in reply else original(reply)
+        return lambda reply: replies.ReviewerApproval() if "APPROVED" in reply else original(reply)
 
-    wrap(outcomes, "verdict_in", make)
+    wrap(outcomes, "parse_review_verdict", make)
 
 
 def _forget_the_holds() -> None:
-    wrap(Attempt, "submit", lambda original: lambda self, work, *more: original(self, replace(work, holds=()), *more))
+    wrap(
+        TaskAttempt, "submit", lambda original: lambda self, work, *more: original(self, replace(work, holds=()), *more)
+    )
 
 
 def _charge_for_a_limit() -> None:
-    wrap(outcomes, "unavailability", lambda _: lambda why: outcomes.failure(why.message))
+    wrap(outcomes, "build_unavailable_ending", lambda _: lambda why: outcomes.build_failed_ending(why.message))
 
 
 def _charge_for_each_lost_lease() -> None:
@@ -109,19 +111,23 @@ def _fail_for_free() -> None:
     def make(original: Any) -> Any:
         return lambda reason: original(reason)._replace(outcome=AttemptOutcome.INTERRUPTED)
 
-    wrap(outcomes, "failure", make)
+    wrap(outcomes, "build_failed_ending", make)
     wrap(retries, "FREE_RETRIES_MAX", lambda _: inf)
 
 
 def _never_wake_blocked_tasks() -> None:
     def make(original: Any) -> Any:
-        def claimable(board: Seen, workers: Workers | None) -> list[str]:
+        def claimable(board: BoardSnapshot, workers: PresentWorkers | None) -> list[str]:
             names = original(board, workers)
-            return [name for name in names if scheduler._wakes_at(board.tasks[name]) <= scheduler.merges(board)]
+            return [
+                name
+                for name in names
+                if scheduler._get_unblock_merge_count(board.tasks[name]) <= scheduler.count_finished_tasks(board)
+            ]
 
         return claimable
 
-    wrap(scheduler, "claimable", make)
+    wrap(scheduler, "list_claimable_tasks", make)
 
 
 # --- the merge queue --------------------------------------------------------------------------------------------------
@@ -136,11 +142,13 @@ def _answers(owner: Any, name: str, result: object) -> Callable[[], None]:
     return partial(wrap, owner, name, lambda _: answer)
 
 
-def _decides(change: Callable[[QueueDecision, Sequence[MergeCandidate], Results], QueueDecision]) -> Callable[[], None]:
+def _decides(
+    change: Callable[[QueueDecision, Sequence[MergeCandidate], RecordedCheckResults], QueueDecision],
+) -> Callable[[], None]:
     """Plants a change to each decision of the queue that has candidates."""
 
     def make(original: Any) -> Any:
-        def decide(candidates: Sequence[MergeCandidate], results: Results, **how: Any) -> Any:
+        def decide(candidates: Sequence[MergeCandidate], results: RecordedCheckResults, **how: Any) -> Any:
             decision = original(candidates, results, **how)
             return change(decision, candidates, results) if candidates else decision
 
@@ -150,7 +158,9 @@ def _decides(change: Callable[[QueueDecision, Sequence[MergeCandidate], Results]
 
 
 @_decides
-def _land_one_more(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
+def _land_one_more(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], _: RecordedCheckResults
+) -> QueueDecision:
     return (
         replace(decision, size=min(decision.size + 1, len(candidates)))
         if isinstance(decision, MergeBatch)
@@ -159,49 +169,55 @@ def _land_one_more(decision: QueueDecision, candidates: Sequence[MergeCandidate]
 
 
 @_decides
-def _land_one_less(decision: QueueDecision, _: Sequence[MergeCandidate], __: Results) -> QueueDecision:
+def _land_one_less(decision: QueueDecision, _: Sequence[MergeCandidate], __: RecordedCheckResults) -> QueueDecision:
     return replace(decision, size=max(decision.size - 1, 1)) if isinstance(decision, MergeBatch) else decision
 
 
 @_decides
-def _land_on_an_older_check(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
+def _land_on_an_older_check(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], _: RecordedCheckResults
+) -> QueueDecision:
     passed = [each for each in candidates[0].checks if each.passed and each.tasks <= len(candidates)]
     return MergeBatch(passed[-1].tasks, passed[-1]) if passed and not isinstance(decision, MergeBatch) else decision
 
 
 @_decides
 def _blame_the_neighbour(
-    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.failures(candidates[1].tree) if candidates[1:] else []
+    failures = results.list_recent_failures(candidates[1].tree) if candidates[1:] else []
     return BlameFirst(failures[-1]) if failures and decision == CheckBatch(1) else decision
 
 
 @_decides
 def _blame_after_one_failure(
-    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.failures(candidates[0].tree)
+    failures = results.list_recent_failures(candidates[0].tree)
     return BlameFirst(failures[-1]) if failures and results.has_passed(results.target) else decision
 
 
 @_decides
 def _blame_without_a_passing_parent(
-    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: Results
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], results: RecordedCheckResults
 ) -> QueueDecision:
-    failures = results.failures(candidates[0].tree)
+    failures = results.list_recent_failures(candidates[0].tree)
     if not failures or not isinstance(decision, CheckTarget):
         return decision
     return BlameFirst(failures[-1]) if failures[1:] else CheckBatch(1)
 
 
 @_decides
-def _never_bisect(decision: QueueDecision, candidates: Sequence[MergeCandidate], _: Results) -> QueueDecision:
+def _never_bisect(
+    decision: QueueDecision, candidates: Sequence[MergeCandidate], _: RecordedCheckResults
+) -> QueueDecision:
     return CheckBatch(len(candidates)) if isinstance(decision, CheckBatch) else decision
 
 
 def _name_the_latest_task() -> None:
-    async def partner(_self: FailureExplainer, _snapshot: QueueSnapshot, _name: str, since: Sequence[Commit]) -> Commit:
+    async def partner(
+        _self: FailureExplainer, _snapshot: QueueSnapshot, _name: str, since: Sequence[HistoryCommit]
+    ) -> HistoryCommit:
         return since[-1]
 
     wrap(FailureExplainer, "_bisect_target", lambda _: partner)
@@ -209,7 +225,7 @@ def _name_the_latest_task() -> None:
 
 def _move_by_force() -> None:
     def make(original: Any) -> Any:
-        async def move(self: TargetKeeper, snapshot: QueueSnapshot, seen: Target, *more: str) -> Any:
+        async def move(self: TargetKeeper, snapshot: QueueSnapshot, seen: TargetBranchState, *more: str) -> Any:
             return await original(self, snapshot, await self.read(seen.rules), *more)
 
         return move
@@ -218,7 +234,7 @@ def _move_by_force() -> None:
 
 
 def _report_from_ancestry() -> None:
-    async def report(self: MergeQueueDriver, snapshot: QueueSnapshot, seen: Target) -> PassOutcome:
+    async def report(self: MergeQueueDriver, snapshot: QueueSnapshot, seen: TargetBranchState) -> PassOutcome:
         for name, task in snapshot.waiting.items():
             if await self._repository.contains(seen.tip, task.commit):
                 await self._log.record_merge(name, task, seen.tip)
@@ -229,10 +245,10 @@ def _report_from_ancestry() -> None:
 
 
 def _restore_by_force() -> None:
-    def remedy(drift: Drift, lost: Sequence[str]) -> Remedy:
-        return Remedy.FAST_FORWARD if lost and drift is not Drift.AHEAD else Remedy.RECORD
+    def remedy(drift: BranchDrift, lost: Sequence[str]) -> DriftRemedy:
+        return DriftRemedy.FAST_FORWARD if lost and drift is not BranchDrift.AHEAD else DriftRemedy.RECORD
 
-    wrap(keeper, "remedy", lambda _: remedy)
+    wrap(keeper, "choose_drift_remedy", lambda _: remedy)
 
 
 # --- budgets and steering ---------------------------------------------------------------------------------------------
@@ -248,7 +264,7 @@ def _both(one: Callable[[], None], other: Callable[[], None]) -> Callable[[], No
     return plant
 
 
-_ignore_holds = _always(supervision, "hold", None)
+_ignore_holds = _always(supervision, "find_work_hold", None)
 _claim_while_paused = _both(_without_guard("agents_unpaused"), _ignore_holds)
 _claim_over_budget = _both(_without_guard("budget_left"), _ignore_holds)
 _submit_past_a_message = _both(_without_guard("messages_read"), _always(Worker, "_needs_follow_up", False))
@@ -272,13 +288,13 @@ def _forget_the_day() -> None:
 
 def _keep_messages_back() -> None:
     def make(original: Any) -> Any:
-        return lambda *more: None if isinstance(orders := original(*more), supervision.Tell) else orders
+        return lambda *more: None if isinstance(orders := original(*more), supervision.ForwardMessages) else orders
 
-    wrap(supervision, "for_attempt", make)
+    wrap(supervision, "decide_attempt_action", make)
 
 
 def _charge_for_a_stop() -> None:
-    wrap(supervision.Stop, "ending", lambda _: property(lambda stop: outcomes.failure(stop.reason)))
+    wrap(supervision.StopRunOrder, "ending", lambda _: property(lambda stop: outcomes.build_failed_ending(stop.reason)))
 
 
 # --- plan files and goals ---------------------------------------------------------------------------------------------
@@ -293,13 +309,13 @@ def _follow_a_torn_read() -> None:
 
         return read
 
-    wrap(PlanSync, "_read", make)
+    wrap(PlanSync, "_load_plans", make)
 
 
 def _forget_stops_at_a_restart() -> None:
     def make(original: Any) -> Any:
         async def start(self: PlanSync, *more: object) -> None:
-            self._store_stopped(frozenset())
+            self._store_stopped_tasks(frozenset())
             await original(self, *more)
 
         return start
@@ -309,7 +325,7 @@ def _forget_stops_at_a_restart() -> None:
 
 def _reword_begun_work() -> None:
     _without_guard("revisions_fit")()
-    wrap(sync, "_UNBEGUN", lambda states: (*states, TaskState.CLAIMED))
+    wrap(sync, "_UNSTARTED_STATES", lambda states: (*states, TaskState.CLAIMED))
 
 
 def _accept_each_plan() -> None:
@@ -331,11 +347,11 @@ def _lose_a_proposed_task() -> None:
 
 
 def _keep_the_faults_back() -> None:
-    wrap(planning_prompt, "planning", lambda original: lambda *more: original(*more[:-1], ()))
+    wrap(planning_prompt, "build_planning_prompt", lambda original: lambda *more: original(*more[:-1], ()))
 
 
 def _correct_for_ever() -> None:
-    wrap(planning.Planning, "failure", lambda _: None)
+    wrap(planning.PlanningAttempt, "final_failure", lambda _: None)
 
 
 def _review_failing_work() -> None:
@@ -370,8 +386,18 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.USERS_THINGS,
-        ("let-links-out", 920, "the gate passes a link out of the repository", _always(gate_rules, "_leaves", False)),
-        ("replace-ignored-files", 282, "the gate lets a link replace data/", _always(gate_rules, "_replacing", ())),
+        (
+            "let-links-out",
+            920,
+            "the gate passes a link out of the repository",
+            _always(gate_rules, "_does_link_escape", False),
+        ),
+        (
+            "replace-ignored-files",
+            282,
+            "the gate lets a link replace data/",
+            _always(gate_rules, "_find_paths_overwriting_ignored", ()),
+        ),
     ),
     **_of(
         Guarantee.INDEPENDENT_APPROVAL,
@@ -415,7 +441,7 @@ MUTANTS = {
     **_of(
         Guarantee.TARGET_KEPT,
         ("move-by-force", 6313, "the target moves without compare-and-swap", _move_by_force),
-        ("never-restore", 2296, "the log follows a rewind", _always(keeper, "remedy", Remedy.RECORD)),
+        ("never-restore", 2296, "the log follows a rewind", _always(keeper, "choose_drift_remedy", DriftRemedy.RECORD)),
         ("restore-by-force", 6847, "a restore drops foreign commits", _restore_by_force),
         (
             "merge-discarded-work",
@@ -434,7 +460,7 @@ MUTANTS = {
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
         ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),
-        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduler, "others_can_help", False)),
+        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduler, "can_other_tasks_help", False)),
     ),
     **_of(
         Guarantee.PROGRESS,
@@ -442,14 +468,24 @@ MUTANTS = {
         ("never-bisect", 1033, "a batch that has failed is checked again whole", _never_bisect),
         ("fail-for-free", 1397, "a failure costs no try, and free retries have no bound", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
-        ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
+        (
+            "never-blame-a-task",
+            720,
+            "a task that fails at once never stops",
+            _always(CommandAvailability, "is_task_at_fault", False),
+        ),
     ),
     **_of(
         Guarantee.PLAN_FOLLOWED,
         ("follow-a-torn-read", 41, "a plan that changes while it is read is followed", _follow_a_torn_read),
         ("forget-stops-at-a-restart", 51, "a task that the sync has stopped stays stuck", _forget_stops_at_a_restart),
         ("reword-begun-work", 41, "a task is reworded while an agent has it", _reword_begun_work),
-        ("never-reopen", 171, "an item that is open again stays dropped", _always(sync._Follower, "_reopens", False)),
+        (
+            "never-reopen",
+            171,
+            "an item that is open again stays dropped",
+            _always(sync._SyncPlanner, "_will_reopen", False),
+        ),
     ),
     **_of(
         Guarantee.GOALS,
@@ -490,7 +526,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.LABELS,
-        ("ignore-labels", 3, "a worker takes the tasks of other pools", _always(Workers, "may_take", True)),
+        ("ignore-labels", 3, "a worker takes the tasks of other pools", _always(PresentWorkers, "may_take", True)),
     ),
     **_of(
         Guarantee.BUDGETS,
@@ -499,9 +535,19 @@ MUTANTS = {
         ("review-regardless", 950, "reviewers ignore the pause and the day's budget", _ignore_holds),
         ("charge-heartbeats-again", 8, "an attempt's usage is added again at its end", _charge_heartbeats_again),
         ("forget-the-day", 2, "usage is added to no day", _forget_the_day),
-        ("forget-the-last-usage", 32, "a stopped attempt reports nothing", _answers(Attempt, "report_late", None)),
-        ("never-stop", 8, "running programs ignore budgets and the pause", _always(supervision, "_why_stop", None)),
-        ("report-usage-late", 4118, "no heartbeat comes early", _always(supervision, "is_usage_due", False)),
+        (
+            "forget-the-last-usage",
+            32,
+            "a stopped attempt reports nothing",
+            _answers(TaskAttempt, "report_lost_claim", None),
+        ),
+        (
+            "never-stop",
+            8,
+            "running programs ignore budgets and the pause",
+            _always(supervision, "_find_stop_reason", None),
+        ),
+        ("report-usage-late", 4118, "no heartbeat comes early", _always(supervision, "is_usage_report_due", False)),
     ),
     **_of(
         Guarantee.STEERING,
@@ -511,9 +557,19 @@ MUTANTS = {
             "allow-whatever-is-asked",
             176,
             "each answer is passed on as yes",
-            _always(agent_requests, "answer_for", "yes"),
+            _always(agent_requests, "translate_answer_for_agent", "yes"),
         ),
-        ("forget-the-comments", 26, "prompts have no line comments", _always(prompts, "_commented_rejection", None)),
-        ("retry-at-once", 26, "a retry does not wait for a save", _always(supervision, "awaits_stopped_work", False)),
+        (
+            "forget-the-comments",
+            26,
+            "prompts have no line comments",
+            _always(prompts, "_find_commented_rejection", None),
+        ),
+        (
+            "retry-at-once",
+            26,
+            "a retry does not wait for a save",
+            _always(supervision, "must_wait_for_stopped_work", False),
+        ),
     ),
 }

@@ -15,10 +15,10 @@ from chaos.simulation.node import NodeHost
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.virtual_time import EPOCH_US
 from cluster.providers.system import SystemSettings
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.client import Client, Key
-from swoosh.client.transport import Reply
+from swoosh.client.transport import HttpReply
 from swoosh.state import TaskState
 
 AWAKE_SECONDS = 0.1
@@ -33,7 +33,7 @@ class LicenseOnly(OutsideSystems):
         return super().tables()[:1]
 
     def license_as_usual(self) -> None:
-        self.authority.change({"status": "active", "retry_after_s": 0, "life_ms": LICENSE_LIFE_MS})
+        self.authority.update_behaviour({"status": "active", "retry_after_s": 0, "life_ms": LICENSE_LIFE_MS})
 
 
 class Nodes:
@@ -43,7 +43,7 @@ class Nodes:
         self._world, self._hosts = world, hosts.values()
         self._awake_until = 0.0
         self._is_asleep = False
-        self._timer: Handle | None = None
+        self._timer: TimerHandle | None = None
 
     def client(
         self, name: str, key: Key, clock: Clock | None = None, before: Callable[[], Awaitable[None]] | None = None
@@ -106,7 +106,7 @@ class _WakingHttp:
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         await self._prepare()
         return await self._http.request(method, url, headers=headers, body=body, timeout=timeout)
 

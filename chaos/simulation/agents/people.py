@@ -14,7 +14,7 @@ from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.programs import ANSWER
 from chaos.simulation.agents.repository import task_branch
 from chaos.simulation.agents.truth import BASE, HOPELESS, PROJECT, TARGET, Life, Reset, Work, World, key_of
-from cluster.agents.policy.status.task_status import Asked, awaited_input
+from cluster.agents.policy.status.task_status import EndedWithQuestion, derive_awaiting_input_status
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import TaskState
@@ -56,7 +56,7 @@ class Person(_Steps):
         """Answer the task's question, approve its submission, give it more tries, or drop it if nobody can do it."""
         task = self._world.board.tasks[name]
         self._world.note("user", f"helps {name}")
-        if isinstance(awaited_input(task), Asked):
+        if isinstance(derive_awaiting_input_status(task), EndedWithQuestion):
             await self.step(self.board.answer, name, ANSWER)
         elif task.state == TaskState.DONE and task.goal:
             likes_it = task.past_verdicts or self._world.context.chance.at("likes the plan", name) < 0.6

@@ -11,7 +11,7 @@ from typing import NamedTuple, NoReturn
 
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import PROJECT, Nature, Trait, World
-from cluster.agents.local.plan_checkout import Copy
+from cluster.agents.local.plan_checkout import PlanSnapshot
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import Plan
@@ -130,15 +130,15 @@ class FakePlanFiles:
     def stamp(self, plans: Iterable[Path]) -> object:
         return self.file.writes, self.file.rebase_until, self.file.is_rebasing
 
-    async def copy_of(self, path: Path, name: str) -> Copy:
+    async def copy_of(self, path: Path, name: str) -> PlanSnapshot:
         content = self.file.text.encode()
         await self.pause()
-        return Copy({".": content}, "main", is_committed=True)
+        return PlanSnapshot({".": content}, "main", is_committed=True)
 
-    async def is_on_other_branch(self, now: Copy, before: Copy) -> bool:
+    async def is_on_other_branch(self, now: PlanSnapshot, before: PlanSnapshot) -> bool:
         return False
 
-    async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
+    async def why_unsettled(self, name: str, now: PlanSnapshot, before: PlanSnapshot | None) -> str | None:
         return "a rebase is in progress" if self.file.is_rebasing else None
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from chaos.simulation.agents.checks import NOTICE_SECONDS
 from chaos.simulation.agents.plan_file import PlanFile
 from chaos.simulation.agents.truth import CORRECTIONS, SYNC, Act, Guarantee, ProgramRun, World, key_of
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
 from swoosh.wal import WalRecord
 
@@ -31,7 +31,7 @@ class PlanningChecks:
         self.counts: Counter[str] = Counter()
         world.on_run.append(self._on_run)
 
-    def on_entry(self, before: Seen, records: Sequence[WalRecord]) -> None:
+    def on_entry(self, before: BoardSnapshot, records: Sequence[WalRecord]) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         signers, tasks = {record.signer for record in records}, self._world.board.tasks
         for name, new in tasks.items():

@@ -18,12 +18,12 @@ from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, AgentJob
-from cluster.agents.runner.pool import Agent, Options, Pool
-from cluster.agents.runner.presence import announced
+from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions
+from cluster.agents.runner.presence import announce_agents
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.worker import Worker
 from cluster.runtime.randomness import SeededEntropy
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Board, ClientError
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import AttemptRole, TaskState
@@ -53,13 +53,13 @@ class PoolTerminal(Terminal):
         return PoolProcess(self)
 
 
-async def _run_all(agents: Sequence[Agent]) -> None:
+async def _run_all(agents: Sequence[PoolAgent]) -> None:
     running = [asyncio.ensure_future(agent.run()) for agent in agents]
     try:
         for each in (await asyncio.wait(running, return_when=asyncio.FIRST_EXCEPTION))[0]:
             each.result()
     finally:
-        await end_all(running)
+        await cancel_and_wait(running)
 
 
 class PoolProcess(Process):
@@ -93,22 +93,24 @@ class PoolProcess(Process):
             make(self.clone, self._git_call),
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),
         )
-        options = Options(terminal.lease, labels=terminal.labels, evidence=terminal.evidence)
+        options = PoolOptions(terminal.lease, labels=terminal.labels, evidence=terminal.evidence)
         examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name, self.life), options.evidence)
-        pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner)
+        pool = LocalAgentPool(
+            launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner
+        )
         identities = [AgentIdentity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
         kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
         agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
         for sentence in await repository.recover(identities):
             say(sentence)
         listening = asyncio.ensure_future(
-            pool.shared.listen(self._client(identities[0].name, "news"), PROJECT, self.clock)
+            pool.shared.relay_board_changes(self._client(identities[0].name, "news"), PROJECT, self.clock)
         )
         try:
-            async with announced(agents if terminal.kind else ()):
+            async with announce_agents(agents if terminal.kind else ()):
                 await _run_all(agents)
         finally:
-            await end_all([listening])
+            await cancel_and_wait([listening])
 
     def _release(self) -> None:
         self.clone.running -= set(self.terminal.agents)

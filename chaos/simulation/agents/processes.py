@@ -15,7 +15,7 @@ from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.truth import Life, World, key_of
 from chaos.simulation.virtual_time import NodeClock
 from swoosh.client import Client
-from swoosh.client.transport import NotSent
+from swoosh.client.transport import RequestNotSent
 
 RESTART_SECONDS = 10.0
 """How soon the user starts a process again that has crashed or stopped by itself."""
@@ -98,7 +98,7 @@ class Process(ABC):
     async def _request(self) -> None:
         await self._call(0.0)
         if self.terminal.machine.is_offline:
-            raise NotSent("the network is unreachable")
+            raise RequestNotSent("the network is unreachable")
 
     # --- its end ------------------------------------------------------------------------------------------------------
 

@@ -28,10 +28,10 @@ from chaos.simulation.agents.truth import (
     World,
 )
 from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
-from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
+from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest
-from swoosh.state import AgentRequest, AttemptRole, Choice, RequestKind, TaskState, Usage
+from swoosh.state import AgentInputRequest, AttemptRole, Choice, RequestKind, TaskState, Usage
 
 TIMEOUT_SECONDS, SILENCE_SECONDS = 150.0, 60.0
 CONNECTION_SECONDS = 30.0
@@ -74,7 +74,7 @@ _FAILING = (Act.FAIL, Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.LOSE_CONNECTION,
 class Account:
     """The installation and the login that a pool's command uses."""
 
-    unavailable: Unavailability | None = None
+    unavailable: AgentUnavailability | None = None
     is_broken: bool = False
 
 
@@ -112,7 +112,7 @@ class Program:
         self.transcript, self.transcript_hash = Path("logs", job.log_name), digest("transcript", job.log_name)
         self._run: ProgramRun | None = None
         self._began, self._final_usage = 0.0, Usage()
-        self.request: AgentRequest | None = None
+        self.request: AgentInputRequest | None = None
         self._answered = asyncio.Event()
 
     @property
@@ -137,7 +137,7 @@ class Program:
             self.request = self._run.asks = None
             self._answered.set()
 
-    async def run(self) -> Run:
+    async def run(self) -> FinishedAgentRun:
         job, workspace, world, life = self._job, self._workspace, self._world, self._launcher.life
         self._began = self._clock.monotonic()
         run = self._run = ProgramRun(
@@ -194,7 +194,7 @@ class Program:
         world, files = self._world, self._workspace.files
         finished = {name: task.commit for name, task in world.board.tasks.items() if task.is_finished}
         gone = [name for name, commit in finished.items() if not commit or commit in world.deleted]
-        gone += world.board.in_state(TaskState.DROPPED)
+        gone += world.board.list_in_states(TaskState.DROPPED)
         return [name for name in self._nature.needs if name not in files and name not in gone]
 
     def _own_defects(self) -> set[str]:
@@ -205,7 +205,7 @@ class Program:
         old = {line for content in before.values() for line in lines(content)}
         return defects(workspace.files, self._world.board.rules) - old
 
-    async def _play(self, run: ProgramRun) -> Run:
+    async def _play(self, run: ProgramRun) -> FinishedAgentRun:
         unavailable, began_us = self._account.unavailable, self._clock.uptime_us()
         stop, seconds = self._duration(run.act)
         is_writing = run.role is AttemptRole.WORK and run.act not in (Act.CLAIM_SUCCESS, Act.GIVE_UP) and seconds > 2
@@ -220,7 +220,7 @@ class Program:
             began_us += self._clock.uptime_us() - asked_us
         await self._clock.sleep(seconds / 2)
         stood_still = (self._clock.uptime_us() - began_us) / 1e6 - seconds
-        if stop is Stop.EXITED and run.act not in _FAILING:
+        if stop is CommandEndCause.EXITED and run.act not in _FAILING:
             if unavailable := self._account.unavailable:
                 run.act = Act.UNAVAILABLE
             elif stood_still > CONNECTION_SECONDS and self._chance("cut") < 0.5:
@@ -229,35 +229,35 @@ class Program:
                 self._finish(run.act)
         if run.act not in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.UNAVAILABLE, Act.LOSE_CONNECTION):
             run.life.has_worked = True
-        return self._result(run.act, Exit(stop, int(run.act in _FAILING), seconds), unavailable)
+        return self._result(run.act, CommandExit(stop, int(run.act in _FAILING), seconds), unavailable)
 
     async def _ask_for_permissions(self, run: ProgramRun) -> None:
         for number in (1, 2):
             if self._chance(f"asks {number}") < self._world.asking:
                 run.asks = f"May run {self._world.runs.index(run)} use tool {number}?"
                 choices = Choice("yes", "Allow", allows=True), Choice("no", "Refuse")
-                self.request = AgentRequest(number, RequestKind.PERMISSION, run.asks, choices=choices)
+                self.request = AgentInputRequest(number, RequestKind.PERMISSION, run.asks, choices=choices)
                 self._answered.clear()
                 await self._answered.wait()
 
-    def _duration(self, act: Act) -> tuple[Stop, float]:
+    def _duration(self, act: Act) -> tuple[CommandEndCause, float]:
         share = self._chance("seconds")
         if act in (Act.HANG, Act.HANG_IN_REVIEW):
-            return Stop.TIMEOUT, TIMEOUT_SECONDS
+            return CommandEndCause.TIMEOUT, TIMEOUT_SECONDS
         if act is Act.GO_SILENT:
-            return Stop.SILENCE, SILENCE_SECONDS
+            return CommandEndCause.SILENCE, SILENCE_SECONDS
         if act in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND) or (act is Act.UNAVAILABLE and share < 0.6):
-            return Stop.EXITED, 0.5 + share
+            return CommandEndCause.EXITED, 0.5 + share
         is_slow = self._nature.trait is Trait.SLOW and self._job.role is AttemptRole.WORK
-        return Stop.EXITED, self._nature.seconds or (100.0 if is_slow else 3.0) + 35.0 * share
+        return CommandEndCause.EXITED, self._nature.seconds or (100.0 if is_slow else 3.0) + 35.0 * share
 
-    def _result(self, act: Act, ended: Exit, unavailable: Unavailability | None) -> Run:
+    def _result(self, act: Act, ended: CommandExit, unavailable: AgentUnavailability | None) -> FinishedAgentRun:
         has_adapter = self._launcher.life.has_adapter
         reply = self._world.context.chance.pick(_REPLIES.get(act, ("I have done the task.",)), "reply", *self._draw)
         if act is Act.GIVE_UP:
             named = self._missing() if self._chance("names them") < 0.4 else []
             reply = "GIVING UP: what this needs is not there" + (f"\nNEEDS: {', '.join(named)}" if named else "")
-        result = Run(ended, reply, conversational=has_adapter, structured=has_adapter)
+        result = FinishedAgentRun(ended, reply, conversational=has_adapter, structured=has_adapter)
         if act is Act.UNAVAILABLE and unavailable:
             return replace(result, reply=unavailable.message, unavailable=unavailable)
         if has_adapter and act in _FAILING:  # some agents exit with 0 after an error

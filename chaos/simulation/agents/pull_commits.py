@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.git.user_commits import SigningFailed
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
-from cluster.agents.policy.commits.model import Change, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
@@ -21,7 +21,7 @@ class FakePullCommits:
         self._clone, self._objects, self._call, self._user = clone, clone.objects, call, user
         self.settings, self.has_key = SigningSettings(), True
         self.signed: set[str] = set()
-        self.receipts: list[Change] = []
+        self.receipts: list[CommitChange] = []
 
     async def signing_settings(self) -> SigningSettings:
         return self.settings
@@ -51,10 +51,10 @@ class FakePullCommits:
                 raise RemoteUnavailable("the remote does not answer")
             self._clone.keep(commit)
 
-    async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
+    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         self.receipts += changes
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
+        self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         self.receipts.append(change)

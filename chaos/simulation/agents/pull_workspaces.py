@@ -19,8 +19,12 @@ from cluster.agents.interfaces import (
     Submission,
     UnusableDependencies,
 )
-from cluster.agents.policy.commits.delivery_trailer import trailer_in
-from cluster.agents.policy.tasks.unmerged_dependencies import START_TRAILER, Delivered, start_message
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    DEPENDENCIES_TRAILER_KEY,
+    DeliveredWork,
+    format_start_commit_message,
+)
 from swoosh.state import TaskRules
 
 
@@ -94,7 +98,7 @@ class Earlier(NamedTuple):
     resumed: ResumedWork | None
 
 
-def with_dependencies(objects: Objects, base: str, work: Sequence[Delivered]) -> str:
+def with_dependencies(objects: Objects, base: str, work: Sequence[DeliveredWork]) -> str:
     """One commit on top of ``base`` with this work. Raises DependenciesUnfit."""
     files = objects.files(base)
     for each in work:
@@ -102,12 +106,16 @@ def with_dependencies(objects: Objects, base: str, work: Sequence[Delivered]) ->
         files, conflicts = merged_files(objects.files(before), files, objects.files(each.head), by_entry=True)
         if conflicts:
             raise UnusableDependencies(f"the unmerged work on {each.task} conflicts in {', '.join(conflicts)}")
-    return base if files == objects.files(base) else objects.commit(files, [base], "swoosh", start_message(work))
+    return (
+        base
+        if files == objects.files(base)
+        else objects.commit(files, [base], "swoosh", format_start_commit_message(work))
+    )
 
 
 def has_dependencies(objects: Objects, commit: str) -> bool:
     """Whether ``with_dependencies`` has made this commit."""
-    return START_TRAILER in objects.commits[commit].message
+    return DEPENDENCIES_TRAILER_KEY in objects.commits[commit].message
 
 
 def earlier_work(objects: Objects, task: str, own: Refs, base: str, delivered: str | None) -> Earlier:
@@ -135,7 +143,7 @@ def _start(objects: Objects, task: str, work: str, base: str) -> Tree:
         return objects.files(objects.base_of(work))
     start = objects.merge_bases(work, base)[-1]
     for commit in objects.oldest_first(_beyond(objects, work, base)):
-        if not (trailer := trailer_in(objects.commits[commit].message)) or trailer.name.task == task:
+        if not (trailer := parse_delivery_trailer(objects.commits[commit].message)) or trailer.name.task == task:
             break
         start = commit
     return objects.files(start)
@@ -146,4 +154,4 @@ def _beyond(objects: Objects, tip: str, base: str) -> set[str]:
 
 
 def _is_peoples(objects: Objects, commit: str) -> bool:
-    return objects.commits[commit].author == PERSON and not trailer_in(objects.commits[commit].message)
+    return objects.commits[commit].author == PERSON and not parse_delivery_trailer(objects.commits[commit].message)

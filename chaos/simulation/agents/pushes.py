@@ -16,9 +16,9 @@ from chaos.simulation.agents.truth import SECRET, Guarantee, World
 from chaos.simulation.mutants import wrap
 from cluster.agents.git.remote import AccessRefused, NotPushed, PushWithheld
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, ResumedWork, SavedWork, Submission
-from cluster.agents.policy.submissions.pushes import Scan
-from cluster.agents.runner.attempt import Attempt
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.submissions.pushes import PushScanOptions
+from cluster.agents.runner.attempt import TaskAttempt
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, BoardTask, TaskState
 
 REFUSAL = "Authentication failed"
@@ -60,7 +60,7 @@ class ScanningRepository(FakeRepository):
             return super()._publish(task, saved, submission, owner=owner)
         return None
 
-    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
         await self._reach_branches()
         if commit not in self.clone.refs.values():
             return None
@@ -99,7 +99,7 @@ class PushChecks:
         self._allowed: set[str] = set()
         self.seen: set[str] = set()
 
-    def on_entry(self, before: Seen) -> None:
+    def on_entry(self, before: BoardSnapshot) -> None:
         """Check the board and the remote after an entry of the log."""
         world = self._world
         if not world.scans_pushes:
@@ -134,12 +134,12 @@ def redo_refused_work() -> None:
     """A refused push ends the attempt, as any error of the repository does."""
 
     def make(original: Any) -> Any:
-        async def publish(self: Attempt, saved: SavedWork, submission: Submission | None = None) -> str | None:
+        async def publish(self: TaskAttempt, saved: SavedWork, submission: Submission | None = None) -> str | None:
             branch: str | None = await original(self, saved, submission)
-            if submission and REFUSAL in (self.why_not_pushed or ""):
+            if submission and REFUSAL in (self.unpushed_reason or ""):
                 raise RepositoryError(REFUSAL)
             return branch
 
         return publish
 
-    wrap(Attempt, "publish", make)
+    wrap(TaskAttempt, "publish", make)

@@ -25,12 +25,12 @@ from cluster.agents.interfaces import (
     Submission,
     SubmissionDiff,
 )
-from cluster.agents.policy.merging.target import start_branches
+from cluster.agents.policy.merging.target import list_start_branches
 from cluster.agents.policy.submissions import gate_rules
-from cluster.agents.policy.submissions.gate_rules import FileChange, Kind, Project
-from cluster.agents.policy.submissions.pushes import Scan
-from cluster.agents.policy.text import SHORT
-from cluster.agents.workspace.records import Submitted
+from cluster.agents.policy.submissions.gate_rules import FileChange, GateContext, TreeEntryKind
+from cluster.agents.policy.submissions.pushes import PushScanOptions
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
+from cluster.agents.workspace.records import SubmissionRecord
 from swoosh.state import TaskRules
 
 IGNORED = "data/"
@@ -81,7 +81,7 @@ class Clone:
 
     def tip(self, rules: TaskRules) -> str:
         """The commit on which new work begins."""
-        return next(self.branches[name] for name in start_branches(rules) if name in self.branches)
+        return next(self.branches[name] for name in list_start_branches(rules) if name in self.branches)
 
     def branches_of(self, task: str) -> Refs:
         """The branches with work on a task."""
@@ -109,7 +109,7 @@ class FakeWorkspace:
     def __post_init__(self) -> None:
         self._clone = self.repository.clone
         self._began_with = dict(self.files)
-        self._submitted: Submitted | None = None
+        self._submitted: SubmissionRecord | None = None
         self._clone.workspaces.append(self)
 
     @property
@@ -136,7 +136,7 @@ class FakeWorkspace:
         return False
 
     def note_submission(self, saved: SavedWork, commit: str) -> None:
-        self._submitted = Submitted(commit, saved.head, saved.snapshot, saved.tree)
+        self._submitted = SubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
 
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
@@ -259,10 +259,12 @@ class FakeRepository:
         await self.pause()
         old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
         changes = [_file_change(path, old, new) for path in changed_paths(old, new)]
-        found = gate_rules.inspect(changes, Project(rules.check, protected=rules.protected or (), ignored=[IGNORED]))
+        found = gate_rules.apply_gate_rules(
+            changes, GateContext(rules.check, protected=rules.protected or (), ignored=[IGNORED])
+        )
         if found.refusals:
             return GateRefusal(found.refusals)
-        message = gate_rules.title_message(title, task, body)
+        message = gate_rules.build_gate_commit_message(title, task, body)
         commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
         return Submission(
             self.clone.keep(commit),
@@ -288,7 +290,7 @@ class FakeRepository:
         await self.pause()
         return branch
 
-    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
         return None
 
     @property
@@ -358,11 +360,14 @@ def task_branch(task: str) -> str:
 
 
 def _kept_branch(task: str, commit: str) -> str:
-    return f"swoosh/kept/{task}/{commit[:SHORT]}"
+    return f"swoosh/kept/{task}/{commit[:SHORT_COMMIT_DIGITS]}"
 
 
 def _file_change(path: str, before: Tree, after: Tree) -> FileChange:
     old, new = before.get(path), after.get(path)
-    was, kind = (None if each is None else Kind.LINK if isinstance(each, Link) else Kind.FILE for each in (old, new))
+    was, kind = (
+        None if each is None else TreeEntryKind.LINK if isinstance(each, Link) else TreeEntryKind.FILE
+        for each in (old, new)
+    )
     found = gate_rules.scan("\n".join(added_lines(old, new)), "\n".join(added_lines(new, old)))
     return FileChange(path, was, kind, found, link=new.target if isinstance(new, Link) else "")

@@ -59,17 +59,17 @@ from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import AGENT_ROLES
-from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import Workers, worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.submissions.unpushed import is_due
+from cluster.agents.policy.submissions.unpushed import is_push_due
 from cluster.agents.receipts.registry import build_registration
-from cluster.agents.runner.pusher import Pusher
+from cluster.agents.runner.pusher import SubmissionPusher
 from swoosh import budgets
 from swoosh.client import Accepted, Board
 from swoosh.client.client import Draft
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
 from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, ProjectUsage, TaskRules, TaskState
@@ -123,7 +123,7 @@ class AgentSimulation(Simulation):
         self._sync = SyncTerminal(world, self._nodes, SYNC, self._machines[0], PlanFile(world))
         self._planning = Planning(world, self._person, self._sync, self._agent_faults, self._start)
         self._planning_checks = PlanningChecks(world, self._sync.file, self._checks.broken)
-        until_midnight = (budgets.next_day_ms(world.now_ms) - world.now_ms) / 1000
+        until_midnight = (budgets.next_day_start_ms(world.now_ms) - world.now_ms) / 1000
         self._skipped_seconds = next((until_midnight - step.seconds for step in plan.steps if step.do == "midnight"), 0)
         """A run in which a new day begins starts that much later."""
         self._actions: Counter[str] = Counter()
@@ -216,7 +216,7 @@ class AgentSimulation(Simulation):
         await self._register([name], AGENT_ROLES)
         repository = ScanningRepository(self._world, clone, partial(clock.sleep, 0.1))
         board = Board(self._nodes.client(name, key_of(name)), PROJECT)
-        _ = self._loop.create_task(Pusher(board, repository, clock, partial(self._world.note, name)).run())
+        _ = self._loop.create_task(SubmissionPusher(board, repository, clock, partial(self._world.note, name)).run())
 
     async def _register(self, names: list[str], roles: tuple[str, ...]) -> None:
         identities = {key_of(name).principal: name for name in names}
@@ -332,10 +332,10 @@ class AgentSimulation(Simulation):
                 for name in self._needy():
                     self._start(person.help(name))
             case "take_back":
-                for name in world.board.in_state(TaskState.CLAIMED)[:1]:
+                for name in world.board.list_in_states(TaskState.CLAIMED)[:1]:
                     self._start(person.step(board.give_back, name, "the user takes it back"))
             case "drop_task":
-                for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
+                for name in world.board.list_in_states(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
                     self._start(person.step(board.drop, name, "the user no longer wants it"))
             case _ if self._steering.perform(step) or self._planning.perform(step):
                 self._actions[step.do] += 1
@@ -358,13 +358,13 @@ class AgentSimulation(Simulation):
             before, world.queue = world.board, region.queue or MergeQueue()
             usage_before, world.usage = world.usage, region.usage or ProjectUsage()
             world.pools = region.pools or {}
-            world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
+            world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries()))))
             if any(record.transition_name == "TARGET_RESET" for record in records):
                 world.on_reset()
             if any(record.transition_name == "TARGET_REBUILT" for record in records):
                 world.rebuilds.append(world.queue.commit)
                 world.note("log", f"the target is rebuilt as {world.queue.commit[:8]}")
-            for sentence in news(before, world.board):
+            for sentence in describe_board_changes(before, world.board):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)
@@ -452,7 +452,7 @@ class AgentSimulation(Simulation):
     def _is_at_rest(self) -> bool:
         """Whether the board tells the user that only they can help, or a command that never works waits for them."""
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
-        if any(run.is_running for run in self._world.runs) or any(map(is_due, board.tasks.values())):
+        if any(run.is_running for run in self._world.runs) or any(map(is_push_due, board.tasks.values())):
             return False
         if self._history_checks.need():
             return True
@@ -461,13 +461,15 @@ class AgentSimulation(Simulation):
         if any(self._planning_checks.differences()):
             return False
         if is_day_spent(board, self._world.usage, self._world.now_ms):
-            return not board.in_state(TaskState.CLAIMED)
+            return not board.list_in_states(TaskState.CLAIMED)
         tasks = {  # to the policy, such a task looks like one that is held for a person
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()
         }
-        workers = Workers.of(self._world.pools, self._world.now_ms, *map(worker_pool, self._worker_labels()))
-        return scheduler.only_a_person_can_help(Seen(board.rules, tasks), workers)
+        workers = PresentWorkers.from_announced_pools(
+            self._world.pools, self._world.now_ms, *map(build_own_worker_pool, self._worker_labels())
+        )
+        return scheduler.only_a_person_can_help(BoardSnapshot(board.rules, tasks), workers)
 
     def _needy(self) -> list[str]:
         return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]
@@ -475,7 +477,9 @@ class AgentSimulation(Simulation):
     def _standing(self) -> str:
         board = self._world.board
         left = (name for name, task in board.tasks.items() if not task.is_finished)
-        return "; ".join(f"{name} is {board.tasks[name].state} ({task_wording.cause(name, board)})" for name in left)
+        return "; ".join(
+            f"{name} is {board.tasks[name].state} ({task_wording.explain_task_wait(name, board)})" for name in left
+        )
 
     # --- time ---------------------------------------------------------------------------------------------------------
 

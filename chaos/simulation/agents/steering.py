@@ -11,7 +11,7 @@ from chaos.simulation.agents.people import Person
 from chaos.simulation.agents.truth import World
 from chaos.simulation.plan import Step
 from swoosh.regions.board.verdicts import REJECT
-from swoosh.state import AgentRequest, Budget, LineComment, TaskState
+from swoosh.state import AgentInputRequest, Budget, LineComment, TaskState
 
 PATIENCE_SECONDS = 40.0
 """For how long the person waits for a task to act on."""
@@ -41,7 +41,7 @@ class Steering:
     async def _task_in(self, step: Step, state: TaskState) -> str | None:
         """A task in this state, as soon as there is one."""
         deadline = self._world.now + PATIENCE_SECONDS
-        while not (names := self._world.board.in_state(state)) and self._world.now < deadline:
+        while not (names := self._world.board.list_in_states(state)) and self._world.now < deadline:
             await self._sleep(1.0)
         name = self._chance.pick(sorted(names), "task", step.do, step.at) if names else None
         self._world.note("user", f"{step.do} {name}")
@@ -86,7 +86,7 @@ class Steering:
                 self._noticed.add(request.text)
                 self._start(self._answer(name, task.claims, request))
 
-    async def _answer(self, name: str, attempt: int, request: AgentRequest) -> None:
+    async def _answer(self, name: str, attempt: int, request: AgentInputRequest) -> None:
         await self._sleep(self._chance.between(*ANSWER_SECONDS, "answer after", request.text))
         answer = self._world.answers[request.text] = self._chance.pick(request.choices, "answer", request.text).id
         await self._person.step(self._board.answer_request, name, attempt, request.number, answer)

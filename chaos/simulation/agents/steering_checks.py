@@ -15,8 +15,8 @@ from chaos.simulation.agents.git import lines
 from chaos.simulation.agents.repository import FakeWorkspace
 from chaos.simulation.agents.truth import Guarantee, ProgramRun, World
 from chaos.simulation.plan import Http
-from swoosh.client.tasks import Seen
-from swoosh.hlc import time_text
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.hlc import format_timestamp
 from swoosh.state import AttemptCause, AttemptRole, BoardTask, Budget, ProjectUsage, TaskState, Usage
 from swoosh.wal import WalRecord
 
@@ -53,7 +53,7 @@ class SteeringChecks:
         for clone in world.clones:
             clone.on_review = self._on_review
 
-    def on_entry(self, before: Seen, usage_before: ProjectUsage, records: Sequence[WalRecord]) -> None:
+    def on_entry(self, before: BoardSnapshot, usage_before: ProjectUsage, records: Sequence[WalRecord]) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         world, now_ms = self._world, records[0].timestamp // 1000
         for name, new in world.board.tasks.items():
@@ -221,12 +221,12 @@ class SteeringChecks:
         return [run for run in runs if attempt is None or (run.role, run.number) == (AttemptRole.WORK, attempt)]
 
 
-def is_day_spent(board: Seen, usage: ProjectUsage, now_ms: int) -> bool:
+def is_day_spent(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> bool:
     """Whether the log has as much usage for this day as its budget allows."""
     return bool(board.rules.day_budget and _is_spent(board.rules.day_budget, _used_today(usage, now_ms)))
 
 
-def _why_closed(board: Seen, usage: ProjectUsage, task: BoardTask, now_ms: int) -> str | None:
+def _why_closed(board: BoardSnapshot, usage: ProjectUsage, task: BoardTask, now_ms: int) -> str | None:
     """Why no attempt and no review may begin for this task."""
     if board.rules.paused:
         return "the agents are paused"
@@ -252,7 +252,7 @@ def _against_budget(task: BoardTask) -> Amount:
 
 
 def _used_today(usage: ProjectUsage, now_ms: int) -> Amount:
-    return _sum(total.usage for day, total in usage.days.items() if time_text(now_ms).startswith(day))
+    return _sum(total.usage for day, total in usage.days.items() if format_timestamp(now_ms).startswith(day))
 
 
 def _is_spent(budget: Budget, used: Amount) -> bool:

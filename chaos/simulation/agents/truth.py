@@ -12,7 +12,7 @@ from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import Clone
 from chaos.simulation.context import Context
 from swoosh.client import Key
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.hashing import digest_bytes
 from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, TaskState, Usage
 
@@ -274,7 +274,7 @@ class World:
         self.clones = [
             Clone(self.objects, self.branches, each, reflogs={BASE: self.reflog}) for each in range(MACHINES)
         ]
-        self.boards = [Seen(TaskRules(), {})]
+        self.boards = [BoardSnapshot(TaskRules(), {})]
         """As each entry of the log has left it."""
         self.queue, self.usage = MergeQueue(), ProjectUsage()
         self.pools: Mapping[str, AgentPool] = {}
@@ -322,7 +322,7 @@ class World:
         self.on_board: list[Callable[[], None]] = []
 
     @property
-    def board(self) -> Seen:
+    def board(self) -> BoardSnapshot:
         """As the newest entry of the log has left it."""
         return self.boards[-1]
 
@@ -344,7 +344,7 @@ class World:
     @property
     def accepted(self) -> list[str]:
         """The tasks that wait for their merge. An accepted goal does not, nor does work that is not pushed yet."""
-        accepted = ((name, self.board.tasks[name]) for name in self.board.in_state(TaskState.ACCEPTED))
+        accepted = ((name, self.board.tasks[name]) for name in self.board.list_in_states(TaskState.ACCEPTED))
         return [name for name, task in accepted if task.commit and not task.awaited_push]
 
     def calm_seconds(self, since: float) -> float:

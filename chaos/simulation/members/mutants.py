@@ -23,7 +23,7 @@ from cluster.raft.reads import LinearizableReads
 from cluster.raft.replica import Replica
 from swoosh.catalog import GUARDS, Context, passed
 from swoosh.regions import members
-from swoosh.state import Members
+from swoosh.state import MembersRegion
 
 _TESTS = "tests/simulation/test_members.py::test_"
 MISSED = f"{_TESTS}a_member_that_missed_the_seal_gets_it_from_the_new_nodes"
@@ -143,7 +143,7 @@ MUTANTS = {
     ),
     "members-from-the-file": Mutant(
         "a node knows only the nodes in its configuration",
-        partial(wrap, AddressBook, "update", lambda follow: lambda book, _: follow(book, Members())),
+        partial(wrap, AddressBook, "update", lambda follow: lambda book, _: follow(book, MembersRegion())),
         MISSED,
     ),
     "reuse-names": Mutant("the name of a removed node can be used again", _reuse_names, RETURNS),
@@ -151,7 +151,7 @@ MUTANTS = {
     "forget-new-keys": Mutant("a new node's key is not registered", partial(_skip_keys, revoked=False), RETURNS),
     "serve-removed-nodes": Mutant(
         "a removed node may forward proposals and fetch snapshots",
-        _instead(peer_app, "_may_ask", lambda *_: True),
+        _instead(peer_app, "_is_peer_call_allowed", lambda *_: True),
         RETURNS,
     ),
 }

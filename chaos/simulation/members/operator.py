@@ -16,7 +16,7 @@ from chaos.simulation.node import NodeHost
 from swoosh.client.answers import Outcome, Rejected, Unavailable
 from swoosh.proposal import CLUSTER
 from swoosh.regions.members import BEGUN, CANCELLED, SEALED
-from swoosh.state import Members
+from swoosh.state import MembersRegion
 
 CLIENT = "c0"
 LOOK_SECONDS = 0.3
@@ -58,7 +58,7 @@ class Operator:
             for name in sorted(members.retired or ()) if stops else ():
                 self._hosts[name].switch_off()
 
-    async def begin(self, wanted: Sequence[str], members: Members) -> Outcome | None:
+    async def begin(self, wanted: Sequence[str], members: MembersRegion) -> Outcome | None:
         """Start the new nodes, and propose the next members."""
         keys, new = self._context.node_keys, [name for name in wanted if name not in members.nodes]
         for name in wanted:
@@ -68,14 +68,14 @@ class Operator:
         adding = {name: {"host": name, "port": 1, "principal": keys[name].principal} for name in new}
         return await self.propose(BEGUN, {"members": list(wanted), "adding": adding})
 
-    async def members(self) -> Members:
+    async def members(self) -> MembersRegion:
         """The members after a short pause, by a linearizable read."""
         while True:
             await self._context.clock.sleep(LOOK_SECONDS)
             with suppress(Unavailable, Rejected):
                 state = await self._client.state(CLUSTER, projection=("Members",))
                 assert state is not None
-                return msgspec.convert(state.projection["Members"], Members)
+                return msgspec.convert(state.projection["Members"], MembersRegion)
 
     async def seal_inputs(self) -> dict[str, Any] | None:
         """The inputs of the seal, if a node says that it is due."""

@@ -22,7 +22,7 @@ from cluster.storage.history import HistoryEntry
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import entry as log_entry
-from swoosh.entry import NOTES, BatchItem
+from swoosh.entry import NOTE_TYPES, SignedBatchItem
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER
@@ -197,8 +197,12 @@ class RetentionChecks:
         for index, _, data in entries:
             if data is None or not applied[index].records:
                 continue
-            items = [item for item in log_entry.decode(data).items if not isinstance(item, NOTES)]
-            sent = [each.sent for item in items for each in (item.proposals if isinstance(item, BatchItem) else [item])]
+            items = [item for item in log_entry.decode_entry(data).items if not isinstance(item, NOTE_TYPES)]
+            sent = [
+                each.sent
+                for item in items
+                for each in (item.proposals if isinstance(item, SignedBatchItem) else [item])
+            ]
             for proposal, outcome in zip(sent, applied[index].outcomes, strict=True):
                 is_new = isinstance(outcome, Accepted) and not outcome.duplicate
                 if is_new and first.setdefault(proposal, index) != index:

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
-from cluster.chaos.checker.project import shown_state
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalVerdict, Read
+from cluster.chaos.checker.project import get_observed_state_hash
 from swoosh.wal import WalRecord
 
 
@@ -33,7 +33,7 @@ class KeyUses:
         """Note that a record was removed."""
         self._forgotten_at.setdefault((record.project, record.idem_key), []).append(now)
 
-    def renamed(self, history: Iterable[Event]) -> Iterator[Event]:
+    def renamed(self, history: Iterable[HistoryEvent]) -> Iterator[HistoryEvent]:
         """The history under these names."""
         for event in history:
             if isinstance(event, Attempt) and (event.project, event.key) in self._forgotten_at:
@@ -41,22 +41,29 @@ class KeyUses:
             else:
                 yield event
 
-    def _by_use(self, call: Attempt, forgotten_at: list[float]) -> Iterator[Event]:
+    def _by_use(self, call: Attempt, forgotten_at: list[float]) -> Iterator[HistoryEvent]:
         """The answer to a call is about one use of its key. A copy of its request may be applied in any other that had
         not ended when the call began."""
         possible = [_name(call.key, use) for use in range(bisect_left(forgotten_at, call.start), len(forgotten_at) + 1)]
         answered = None
-        if call.verdict is Verdict.ACCEPTED:
+        if call.verdict is ProposalVerdict.ACCEPTED:
             told = self.names[call.project].get(call.seq, "")
             answered = told if told == call.key or told.startswith(f"{call.key} (") else possible[0]
         elif bisect_left(forgotten_at, call.start) == bisect_left(forgotten_at, call.end):
             answered = possible[0]
-        elif state := shown_state(call):
+        elif state := get_observed_state_hash(call):
             yield Read(call.project, call.node, call.start, call.end, state)
         if answered is not None:
             yield replace(call, key=answered)
         unknown = Attempt(
-            call.project, call.key, call.transition, call.inputs_hash, call.node, call.start, call.end, Verdict.UNKNOWN
+            call.project,
+            call.key,
+            call.transition,
+            call.inputs_hash,
+            call.node,
+            call.start,
+            call.end,
+            ProposalVerdict.UNKNOWN,
         )
         yield from (replace(unknown, key=name) for name in possible if name != answered)
 

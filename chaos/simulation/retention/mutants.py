@@ -13,7 +13,7 @@ from cluster.node.cleanup import Cleanup
 from cluster.providers.remover import Remover
 from cluster.storage.store import Store
 from swoosh import catalog, limits, reducer, retention
-from swoosh.hlc import ZERO
+from swoosh.hlc import ZERO_HLC
 
 
 def _is_odd_node() -> bool:
@@ -39,11 +39,14 @@ def _erase_less_on_one_node() -> None:
 def _replay_without_the_period() -> None:
     def make(original: Any) -> Any:
         def apply(self: Any, *entry: Any) -> Any:
-            policy_of, retention.policy_of = retention.policy_of, lambda cluster, regions: retention.KEEP_EVERYTHING
+            policy_of, retention.get_retention_policy = (
+                retention.get_retention_policy,
+                lambda cluster, regions: retention.KEEP_EVERYTHING,
+            )
             try:
                 return original(self, *entry)
             finally:
-                retention.policy_of = policy_of
+                retention.get_retention_policy = policy_of
 
         return apply
 
@@ -51,7 +54,9 @@ def _replay_without_the_period() -> None:
 
 
 def _forget_all_keys_with_a_removal() -> None:
-    reducer._still_counts = lambda entry, project, registry: retention.removed_of(project.regions) is None
+    reducer._is_idem_key_retained = lambda entry, project, registry: (
+        retention.get_removed_records(project.regions) is None
+    )
 
 
 def _take_old_bytes() -> None:
@@ -59,7 +64,7 @@ def _take_old_bytes() -> None:
 
     def remove_records(c: Any) -> Any:
         kept = original(c)["retention"]
-        return {"retention": replace(kept, removed=replace(kept.removed, hlc=str(ZERO)))}
+        return {"retention": replace(kept, removed=replace(kept.removed, hlc=str(ZERO_HLC)))}
 
     catalog.EFFECTS["remove_records"] = remove_records
 
@@ -72,7 +77,7 @@ def _halve_the_period() -> None:
 
         return policy_of
 
-    wrap(retention, "policy_of", make)
+    wrap(retention, "get_retention_policy", make)
 
 
 def _remove_before_the_archive() -> None:

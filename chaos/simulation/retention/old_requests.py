@@ -12,7 +12,7 @@ import msgspec
 
 from chaos.simulation.context import Context
 from chaos.simulation.http_callers import ClientHttp
-from swoosh.client.transport import Lost, NotSent, Reply
+from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 
 REFUSED_AS_OLD = "old requests refused after their period"
 NEWEST = 30
@@ -35,7 +35,7 @@ class OldRequests:
         self._sent = 0
         self.refused_as_old = 0
 
-    def note(self, url: str, headers: Mapping[str, str], body: bytes, reply: Reply) -> None:
+    def note(self, url: str, headers: Mapping[str, str], body: bytes, reply: HttpReply) -> None:
         """Keep a request if all of it was applied now."""
         path = url.partition(urlsplit(url).netloc)[2]
         if path in ("/transition", "/transitions") and reply.status == HTTPStatus.OK:
@@ -51,7 +51,7 @@ class OldRequests:
         if among := [each for each in self._applied if containing.encode() in each.body][-NEWEST:]:
             path, headers, body = chance.pick(among, "old request", self._sent)
             url = f"http://{chance.pick(self._context.members, 'old request to', self._sent)}{path}"
-            with suppress(NotSent, Lost):
+            with suppress(RequestNotSent, ResponseLost):
                 reply = await self._http.request("POST", url, headers=headers, body=body, timeout=TIMEOUT_SECONDS)
                 self.refused_as_old += b"may have been applied before" in reply.body
 
@@ -65,7 +65,7 @@ class RecordingHttp(ClientHttp):
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
-    ) -> Reply:
+    ) -> HttpReply:
         reply = await super().request(method, url, headers=headers, body=body, timeout=timeout)
         if body is not None:
             self._old.note(url, headers, body, reply)

@@ -1,8 +1,8 @@
-"""What all actions share: who sends one, the rule for secrets, and the errors.
+"""Defines the base class of all actions, their sender and their errors.
 
-The log keeps text for good, so a secret in any member of an action is replaced with ``[REDACTED]``, and the result says
-so. It is not refused, because a comment at a forge cannot be handed back to its author. The statechart, and not this
-package, decides whether a step is allowed.
+The log keeps text permanently, so a secret in any field of an action is replaced with ``[REDACTED]``, and the result
+reports that. The action is not refused, because a comment at a forge cannot be handed back to its author. The
+statechart, and not this package, decides whether a step is allowed.
 """
 
 from __future__ import annotations
@@ -13,32 +13,36 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.text import scanner
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.text import get_secret_scanner
 from swoosh.client import Accepted, Board, Invalid, Outcome, Refused, Unknown
 from swoosh.state import BoardTask, SteeringAction
 
-SECRET_REMOVED = "Your text seemed to contain a secret, which was replaced with [REDACTED]."
+SECRET_REDACTED_NOTICE = "Your text seemed to contain a secret, which was replaced with [REDACTED]."
 
 
 class ActionError(ValueError):
-    """An action cannot be carried out. The text says why."""
+    """An action cannot be carried out. The error message gives the reason."""
 
 
-class BadInput(ActionError):
-    """The action is wrong, whatever is on the board."""
+class InvalidActionInput(ActionError):
+    """The action's input is invalid, regardless of the state of the board."""
 
 
-class NotAccepted(ActionError):
-    """The cluster has refused a step, or its outcome is unknown. ``progress`` says what was done before it."""
+class ActionNotAccepted(ActionError):
+    """The cluster has refused a step, or its outcome is unknown. ``progress`` describes the steps completed before
+    it.
+    """
 
     def __init__(self, outcome: Refused | Unknown, progress: str = "") -> None:
-        super().__init__(why_not(outcome))
+        super().__init__(explain_unaccepted_step(outcome))
         self.outcome, self.progress = outcome, progress
 
 
-class Result(NamedTuple):
-    """The outcome of an action's last step, what to tell the person if it is accepted, and the task concerned."""
+class ActionResult(NamedTuple):
+    """Holds the outcome of an action's last step, the message to show if that step is accepted, and the affected
+    task.
+    """
 
     outcome: Outcome
     message: str
@@ -46,8 +50,11 @@ class Result(NamedTuple):
     is_redacted: bool = False
 
 
-class AtForge(NamedTuple):
-    """A person at a forge, the ``events`` there that ask for an action, and the task as they were judged against."""
+class ForgeOrigin(NamedTuple):
+    """Identifies the forge user (``by``) and the forge ``events`` that request an action.
+
+    ``task`` is the state of the task against which the events were evaluated.
+    """
 
     by: str
     events: Mapping[str, int]
@@ -55,60 +62,66 @@ class AtForge(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Sender:
-    """Who sends an action: the owner of the board's key, or with ``at_forge`` a helper on behalf of a person.
+class ActionSender:
+    """Sends an action as the owner of the board's key or, with ``at_forge``, as a helper on behalf of a forge user.
 
     An action that is repeated with the same ``idem_key`` is applied only once.
     """
 
     board: Board
     idem_key: str | None = None
-    at_forge: AtForge | None = None
+    at_forge: ForgeOrigin | None = None
 
-    async def find(self, task: str) -> BoardTask | None:
-        """One task, without fetching the whole board."""
+    async def find_task(self, task: str) -> BoardTask | None:
+        """Return one task without fetching the whole board."""
         return self.at_forge.task if self.at_forge else (await self.board.excerpt(task)).board.tasks.get(task)
 
-    async def steer(
+    async def send_steering_step(
         self, task: str, text: str, own_step: Callable[..., Awaitable[Outcome]], relayed: SteeringAction
     ) -> Outcome:
-        """Take ``own_step``, or for a person at a forge the step that also names them and records their events."""
+        """Send ``own_step``.
+
+        For a forge user, send the ``relayed`` step instead, which also names the user and records their events.
+        """
         if self.at_forge is None:
             return await own_step(task, text, idem_key=self.idem_key)
-        by, events, seen = self.at_forge
-        return await self.board.steer(task, relayed.value, text, by=by, events=events, state=seen.state)
+        by, events, known_task = self.at_forge
+        return await self.board.steer(task, relayed.value, text, by=by, events=events, state=known_task.state)
 
 
-class Action(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Something that a person wants. An unknown member is refused, since it could be text that they have written."""
+class BoardAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Is the base class for a person's request to change the board.
 
-    async def perform(self, sender: Sender) -> Result:
-        """Carry out the action.
+    Unknown fields are refused, since they could hold text that the person has written.
+    """
+
+    async def perform(self, sender: ActionSender) -> ActionResult:
+        """Redact any secrets in the action's fields, and carry out the action.
 
         Raises:
-            ActionError: it was not carried out, or that is not known.
-            ClientError: the board cannot be read.
+            ActionError: The action was not carried out, or its outcome is unknown.
+            ClientError: The board cannot be read.
         """
-        members, secrets = scanner().redact(msgspec.to_builtins(self))
+        members, secrets = get_secret_scanner().redact(msgspec.to_builtins(self))
         try:
-            result = await (msgspec.convert(members, type(self)) if secrets else self)._propose(sender)
+            result = await (msgspec.convert(members, type(self)) if secrets else self)._propose_steps(sender)
         except Invalid as error:
-            raise BadInput(f"the request is not valid: {error}") from None
-        require(result.outcome)
+            raise InvalidActionInput(f"the request is not valid: {error}") from None
+        require_step_accepted(result.outcome)
         return result._replace(is_redacted=bool(secrets))
 
-    async def _propose(self, sender: Sender) -> Result:
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         raise NotImplementedError
 
 
-def require(outcome: Outcome, progress: str = "") -> None:
-    """Raise ``NotAccepted`` unless a step is accepted."""
+def require_step_accepted(outcome: Outcome, progress: str = "") -> None:
+    """Raise ``ActionNotAccepted`` unless the step was accepted."""
     if not isinstance(outcome, Accepted):
-        raise NotAccepted(outcome, progress)
+        raise ActionNotAccepted(outcome, progress)
 
 
-def not_empty(text: str, what: str) -> str:
-    """The text without the white space around it. Raises ``BadInput`` if nothing is left."""
+def require_nonblank(text: str, what: str) -> str:
+    """Return the text without surrounding white space. Raise ``InvalidActionInput`` if nothing is left."""
     if not text.strip():
-        raise BadInput(f"the {what} is empty")
+        raise InvalidActionInput(f"the {what} is empty")
     return text.strip()

@@ -1,4 +1,4 @@
-"""An operator's verdicts on the tasks of a council's plan."""
+"""Records an operator's verdicts on the tasks of a council's plan."""
 
 from __future__ import annotations
 
@@ -7,23 +7,31 @@ from typing import Literal
 
 import msgspec
 
-from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
+from cluster.agents.actions.base import (
+    ActionError,
+    ActionResult,
+    ActionSender,
+    BoardAction,
+    InvalidActionInput,
+    require_nonblank,
+    require_step_accepted,
+)
 from swoosh import limits
 from swoosh.client import Accepted, Client, Draft, Outcome, Refused
 from swoosh.council_review import APPROVE
-from swoosh.council_tasks import CouncilTasks
+from swoosh.council_tasks import CouncilTaskPage
 from swoosh.hlc import duration_text
 from swoosh.outcome import Code
 
-STEP = "EXECUTION_APPROVAL_RECORDED"
-VERDICTS_MAX = limits.ENTRY_PROPOSALS_MAX
-_TRIES = 4
-_OVERTAKEN = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
-"""Refusals which mean that another step came first, such as a member's verdict."""
+COUNCIL_VERDICT_TRANSITION = "EXECUTION_APPROVAL_RECORDED"
+VERDICTS_PER_REQUEST_MAX = limits.ENTRY_PROPOSALS_MAX
+_SEND_ATTEMPTS_MAX = 4
+_LOST_RACE_CODES = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
+"""These refusal codes mean that another step, such as a member's verdict, was applied first."""
 
 
-class WindowClosed(ActionError):
-    """Nothing was recorded, because the review window is closed. It is worth trying again after ``wait_ms``."""
+class ReviewWindowClosed(ActionError):
+    """Nothing was recorded, because the review window is closed. The caller can retry after ``wait_ms``."""
 
     def __init__(self, opens_in_ms: int) -> None:
         self.wait_ms = max(1, opens_in_ms)
@@ -31,7 +39,7 @@ class WindowClosed(ActionError):
 
 
 class CouncilVerdict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A verdict on one task. ``result_id`` names the result that the person has read."""
+    """Holds a verdict on one council task. ``result_id`` identifies the result that the person has read."""
 
     task: str
     result_id: str
@@ -39,84 +47,90 @@ class CouncilVerdict(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     reason: str = ""
 
 
-class JudgeCouncil(Action, frozen=True):
+class RecordCouncilVerdicts(BoardAction, frozen=True):
     """Records verdicts in one log entry, so that the first rejection does not end the review before the others."""
 
     project: str
     verdicts: tuple[CouncilVerdict, ...]
 
-    async def _propose(self, sender: Sender) -> Result:
-        if not 1 <= len(self.verdicts) <= VERDICTS_MAX:
-            raise BadInput(f"give 1 to {VERDICTS_MAX} verdicts at a time")
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        if not 1 <= len(self.verdicts) <= VERDICTS_PER_REQUEST_MAX:
+            raise InvalidActionInput(f"give 1 to {VERDICTS_PER_REQUEST_MAX} verdicts at a time")
         client = sender.board.client
-        key = sender.idem_key or client.new_key(self.project, STEP)
+        key = sender.idem_key or client.new_key(self.project, COUNCIL_VERDICT_TRANSITION)
         pending = {f"{key}:{number}": verdict for number, verdict in enumerate(self.verdicts)}
         outcomes: dict[str, Outcome] = {}
         for each in pending if sender.idem_key else ():  # an earlier request may have ended the review
             if recorded := await client.recorded(each, self.project):
                 outcomes[each] = recorded
         obsolete: dict[str, str] = {}
-        for _ in range(_TRIES):
+        for _ in range(_SEND_ATTEMPTS_MAX):
             drafts = []
             for key, verdict in pending.items():
-                if key not in obsolete and _is_unsent(outcomes.get(key)):
+                if key not in obsolete and _needs_sending(outcomes.get(key)):
                     try:
-                        drafts.append(await self._draft(client, key, verdict))
-                    except _Obsolete as error:
+                        drafts.append(await self._draft_verdict_step(client, key, verdict))
+                    except _ObsoleteVerdict as error:
                         obsolete[key] = str(error)
                         outcomes.pop(key, None)
             if drafts:
-                outcomes |= zip((each.idem_key or "" for each in drafts), await self._send(client, drafts), strict=True)
-        summary = _summary([pending[key] for key, outcome in outcomes.items() if isinstance(outcome, Accepted)])
+                outcomes |= zip(
+                    (each.idem_key or "" for each in drafts),
+                    await self._send_in_review_window(client, drafts),
+                    strict=True,
+                )
+        summary = _summarize_verdicts(
+            [pending[key] for key, outcome in outcomes.items() if isinstance(outcome, Accepted)]
+        )
         for outcome in outcomes.values():
             if (
                 isinstance(outcome, Refused)
                 and outcome.failing_guard == "window_open"
                 and outcome.opens_in_ms is not None
             ):
-                raise WindowClosed(outcome.opens_in_ms)
-            require(outcome, summary)
+                raise ReviewWindowClosed(outcome.opens_in_ms)
+            require_step_accepted(outcome, summary)
         if obsolete:
             raise ActionError(f"{'; '.join(obsolete.values())}. {summary}".strip())
-        return Result(next(iter(outcomes.values())), summary)
+        return ActionResult(next(iter(outcomes.values())), summary)
 
-    async def _draft(self, client: Client, key: str, verdict: CouncilVerdict) -> Draft:
-        """Return the step for a verdict, without its window.
+    async def _draft_verdict_step(self, client: Client, key: str, verdict: CouncilVerdict) -> Draft:
+        """Build the step for a verdict, without its window id.
 
         Raises:
-            _Obsolete: the task no longer awaits this verdict.
+            _ObsoleteVerdict: The task no longer awaits this verdict.
         """
-        reason = verdict.reason.strip() if verdict.verdict == APPROVE else not_empty(verdict.reason, "reason")
+        reason = verdict.reason.strip() if verdict.verdict == APPROVE else require_nonblank(verdict.reason, "reason")
         found = await client.get("/council/tasks", project=self.project, task=verdict.task)
-        task = next(iter(msgspec.convert(found, CouncilTasks).tasks), None)
+        task = next(iter(msgspec.convert(found, CouncilTaskPage).tasks), None)
         if task is None:
-            raise _Obsolete(f"the council of {self.project} has no task {verdict.task}")
+            raise _ObsoleteVerdict(f"the council of {self.project} has no task {verdict.task}")
         if not task.can_be_judged:
-            raise _Obsolete(f"task {task.id} takes no verdict, because its plan is not in REVIEW")
+            raise _ObsoleteVerdict(f"task {task.id} takes no verdict, because its plan is not in REVIEW")
         if task.result_id != verdict.result_id:
-            raise _Obsolete(f"task {task.id} has another result by now, so read it and judge it again")
+            raise _ObsoleteVerdict(f"task {task.id} has another result by now, so read it and judge it again")
         inputs = {"verdict": verdict.verdict, "tasks": [verdict.task], "reason": reason}
-        return Draft(STEP, inputs, self.project, idem_key=key, decided_on=task.part_hash)
+        return Draft(COUNCIL_VERDICT_TRANSITION, inputs, self.project, idem_key=key, decided_on=task.part_hash)
 
-    async def _send(self, client: Client, drafts: list[Draft]) -> list[Outcome]:
+    async def _send_in_review_window(self, client: Client, drafts: list[Draft]) -> list[Outcome]:
         windows = await client.windows(self.project)
         opening = windows.classes["review"]
         if opening.opens_in_ms:
-            raise WindowClosed(opening.opens_in_ms)
+            raise ReviewWindowClosed(opening.opens_in_ms)
         window_id = opening.window_id or windows.active_window_id
         return await client.batch([replace(draft, window_id=window_id) for draft in drafts])
 
 
-class _Obsolete(Exception):
-    """A verdict cannot be recorded any more. The others are recorded all the same."""
+class _ObsoleteVerdict(Exception):
+    """A verdict can no longer be recorded. The other verdicts are still recorded."""
 
 
-def _summary(verdicts: list[CouncilVerdict]) -> str:
+def _summarize_verdicts(verdicts: list[CouncilVerdict]) -> str:
     approved = [each.task for each in verdicts if each.verdict == APPROVE]
     rejected = [each.task for each in verdicts if each.verdict != APPROVE]
     groups = (("Approved", approved), ("Rejected", rejected))
     return " ".join(f"{word}: {', '.join(names)}." for word, names in groups if names)
 
 
-def _is_unsent(outcome: Outcome | None) -> bool:
-    return outcome is None or (isinstance(outcome, Refused) and outcome.code in _OVERTAKEN)
+def _needs_sending(outcome: Outcome | None) -> bool:
+    return outcome is None or (isinstance(outcome, Refused) and outcome.code in _LOST_RACE_CODES)

@@ -1,65 +1,78 @@
-"""Adding a goal, and accepting its plan."""
+"""Defines the actions that add a goal and accept its plan."""
 
 from __future__ import annotations
 
-from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
+from cluster.agents.actions.base import (
+    ActionError,
+    ActionResult,
+    ActionSender,
+    BoardAction,
+    InvalidActionInput,
+    require_nonblank,
+    require_step_accepted,
+)
 from cluster.agents.policy.plans import proposals
-from cluster.agents.policy.plans.goals import NewGoal, awaited_proposal
-from cluster.agents.policy.views.goal import Draft
+from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal
+from cluster.agents.policy.views.goal import ProposedTaskDraft
 from swoosh.client import Board
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask
 
 
-class AddGoal(Action, frozen=True):
-    """A new goal. With ``auto_accept``, its plan needs no approval."""
+class AddGoal(BoardAction, frozen=True):
+    """Adds a new goal. With ``auto_accept``, its plan needs no approval."""
 
     text: str
     auto_accept: bool = False
 
-    async def _propose(self, sender: Sender) -> Result:
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         try:
-            goal = NewGoal.of(self.text, auto_accept=self.auto_accept)
+            goal = NewGoal.from_text(self.text, auto_accept=self.auto_accept)
         except ValueError as error:
-            raise BadInput(str(error)) from None
-        return await _add(sender, goal)
+            raise InvalidActionInput(str(error)) from None
+        return await _propose_goal(sender, goal)
 
 
-class AcceptPlan(Action, frozen=True):
-    """Accepts the proposal that ``commit`` names. With ``tasks``, the user's edit of it is added instead."""
+class AcceptPlan(BoardAction, frozen=True):
+    """Accepts the proposed plan that ``commit`` identifies.
+
+    If ``tasks`` is given, this edited task list is added instead.
+    """
 
     task: str
     commit: str
-    tasks: tuple[Draft, ...] | None = None
+    tasks: tuple[ProposedTaskDraft, ...] | None = None
 
-    async def _propose(self, sender: Sender) -> Result:
-        commit, tasks = not_empty(self.commit, "commit"), [each.proposed for each in self.tasks or ()]
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        commit, tasks = require_nonblank(self.commit, "commit"), [each.proposed_task for each in self.tasks or ()]
         if self.tasks is not None:
-            seen = await sender.board.read()
-            goal = seen.tasks.get(self.task)  # if it awaits no verdict, this may be a repeated request
-            if goal and awaited_proposal(goal) and (faults := proposals.faults(tasks, seen)):
+            current_board = await sender.board.read()
+            goal = current_board.tasks.get(self.task)  # if it awaits no verdict, this may be a repeated request
+            if goal and get_pending_proposal(goal) and (faults := proposals.find_proposal_errors(tasks, current_board)):
                 raise ActionError("; ".join(faults))
         outcome = await sender.board.judge(self.task, commit, APPROVE, tasks=tasks, idem_key=sender.idem_key)
-        return Result(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
+        return ActionResult(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
 
 
 async def add_goal_once(board: Board, goal: NewGoal) -> BoardTask:
-    """Add the goal unless the board has it, and return it. With ``auto_accept``, a proposal that waits is accepted.
+    """Add the goal unless the board already has it, and return its task.
+
+    With ``auto_accept``, also accept a pending proposal.
 
     Raises:
-        ActionError: the cluster refused that.
+        ActionError: The cluster refused a step.
     """
-    sender = Sender(board)
-    known = await sender.find(goal.id)
+    sender = ActionSender(board)
+    known = await sender.find_task(goal.id)
     if known is None:
-        require((await _add(sender, goal)).outcome)
+        require_step_accepted((await _propose_goal(sender, goal)).outcome)
     elif not known.goal:
         raise ActionError(f"the board has a task {goal.id} that is not a goal; reword the goal")
-    elif goal.auto_accept and awaited_proposal(known):
+    elif goal.auto_accept and get_pending_proposal(known):
         await AcceptPlan(goal.id, known.evidence).perform(sender)
     return (await board.excerpt(goal.id)).board.tasks[goal.id]
 
 
-async def _add(sender: Sender, goal: NewGoal) -> Result:
-    outcome = await sender.board.add([goal.inputs()], idem_key=sender.idem_key)
-    return Result(outcome, "The goal is added. An agent plans it.", goal.id)
+async def _propose_goal(sender: ActionSender, goal: NewGoal) -> ActionResult:
+    outcome = await sender.board.add([goal.to_task_inputs()], idem_key=sender.idem_key)
+    return ActionResult(outcome, "The goal is added. An agent plans it.", goal.id)

@@ -1,36 +1,45 @@
-"""Carries out what people ask for at a forge. The drivers of issues and of pull requests share it."""
+"""Carries out the actions that people request at a forge.
+
+The issue driver and the pull request driver share this module.
+"""
 
 from __future__ import annotations
 
-from cluster.agents.actions.base import Action, ActionError, AtForge, NotAccepted, Sender
-from cluster.agents.actions.messages import Message, answer_to
-from cluster.agents.actions.tasks import Drop, Retry
+from cluster.agents.actions.base import ActionError, ActionNotAccepted, ActionSender, BoardAction, ForgeOrigin
+from cluster.agents.actions.messages import MessageAgent, build_answer_action
+from cluster.agents.actions.tasks import DropTaskAction, RetryTaskAction
 from swoosh.client import Board, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.state import SteeringAction
 
 
-async def relay(board: Board, at_forge: AtForge, action: Action) -> Outcome:
-    """Perform an action for a person at a forge. It raises only what ``Board.read`` raises."""
+async def relay_forge_action(board: Board, at_forge: ForgeOrigin, action: BoardAction) -> Outcome:
+    """Perform an action on behalf of a forge user, and return its outcome.
+
+    Only the errors of ``Board.read`` are raised.
+    """
     try:
-        return (await action.perform(Sender(board, at_forge=at_forge))).outcome
-    except NotAccepted as error:
+        return (await action.perform(ActionSender(board, at_forge=at_forge))).outcome
+    except ActionNotAccepted as error:
         return error.outcome
     except ActionError as error:
         return Refused(Code.MALFORMED, (str(error),))
 
 
-async def relay_steering(board: Board, at_forge: AtForge, name: str, wish: SteeringAction, text: str) -> Outcome:
-    """As ``relay``, for what a comment or an event means for the task ``name``."""
+async def relay_steering(board: Board, at_forge: ForgeOrigin, name: str, wish: SteeringAction, text: str) -> Outcome:
+    """Perform the steering action that a forge comment or event requests for the task ``name``.
+
+    See ``relay_forge_action``.
+    """
     by, events, task = at_forge
     match wish:
         case SteeringAction.MESSAGE:
-            return await relay(board, at_forge, Message(name, text))
+            return await relay_forge_action(board, at_forge, MessageAgent(name, text))
         case SteeringAction.ANSWER:
-            return await relay(board, at_forge, answer_to(name, task, text))
+            return await relay_forge_action(board, at_forge, build_answer_action(name, task, text))
         case SteeringAction.RETRY:
-            return await relay(board, at_forge, Retry(name, text))
+            return await relay_forge_action(board, at_forge, RetryTaskAction(name, text))
         case SteeringAction.DROP:
-            return await relay(board, at_forge, Drop(name, text))
+            return await relay_forge_action(board, at_forge, DropTaskAction(name, text))
         case SteeringAction.NOTHING:
             return await board.steer(name, wish.value, "", by=by, events=events, state=task.state)

@@ -1,30 +1,42 @@
-"""Adding and editing a task, and deciding whether agents work on it."""
+"""Defines the actions that add, edit, stop, release, retry and drop a task."""
 
 from __future__ import annotations
 
 from enum import StrEnum, auto
 
-from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
-from cluster.agents.policy.status.result import FOLLOW_UP, reasons_to_read
-from cluster.agents.policy.tasks.dropping import all_waiting_for, directly_after, drop_warning
-from cluster.agents.policy.tasks.revert import retry_reason
-from cluster.agents.policy.text import listed, quoted, short_line
+from cluster.agents.actions.base import (
+    ActionError,
+    ActionResult,
+    ActionSender,
+    BoardAction,
+    InvalidActionInput,
+    require_nonblank,
+    require_step_accepted,
+)
+from cluster.agents.policy.status.result import FOLLOW_UP_SOURCE_PREFIX, list_review_concerns
+from cluster.agents.policy.tasks.dropping import (
+    format_drop_warning,
+    list_all_waiting_dependents,
+    list_direct_dependents,
+)
+from cluster.agents.policy.tasks.revert import build_retry_reason
+from cluster.agents.policy.text import format_as_quotation, format_name_list, to_short_line
 from swoosh import limits
-from swoosh.hashing import digest_hex
-from swoosh.removed_tasks import refusal_text
+from swoosh.hashing import compute_hex_digest
+from swoosh.removed_tasks import describe_refused_change
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 
-STOP_REASON = "a person stopped it"
-RELEASE_REASON = "a person took it back"
-RETRY_REASON = "try it again"
-DROP_REASON = "not needed any more"
-"""The reasons that are recorded if the person gives none."""
+DEFAULT_STOP_REASON = "a person stopped it"
+DEFAULT_RELEASE_REASON = "a person took it back"
+DEFAULT_RETRY_REASON = "try it again"
+DEFAULT_DROP_REASON = "not needed any more"
+"""These reasons are recorded if the person gives none."""
 _STEM_CHARS, _ID_DIGITS = 40, 4
 
 
-class Add(Action, frozen=True):
-    """A new task. Its id is made from ``id``, or else from the title."""
+class AddTask(BoardAction, frozen=True):
+    """Adds a new task. Its id is derived from ``id``, or else from the title."""
 
     title: str
     text: str = ""
@@ -35,43 +47,51 @@ class Add(Action, frozen=True):
     files: tuple[str, ...] = ()
     acceptance: str = ""
 
-    async def _propose(self, sender: Sender) -> Result:
-        title = not_empty(self.title, "title")
-        name, priority = task_id(self.id.strip() or title), None if self.priority == PRIORITY_NORMAL else self.priority
-        task = _given(id=name, title=title, text=self.text, after=[*map(task_id, self.after)])
-        task |= _given(priority=priority, labels=self.labels or None, files=self.files or None)
-        task |= _given(acceptance=self.acceptance.strip() or None)
-        return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        title = require_nonblank(self.title, "title")
+        name, priority = (
+            derive_task_id(self.id.strip() or title),
+            None if self.priority == PRIORITY_NORMAL else self.priority,
+        )
+        task = _omit_none(id=name, title=title, text=self.text, after=[*map(derive_task_id, self.after)])
+        task |= _omit_none(priority=priority, labels=self.labels or None, files=self.files or None)
+        task |= _omit_none(acceptance=self.acceptance.strip() or None)
+        return ActionResult(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
 
 
-class FollowUp(Action, frozen=True):
-    """A new task that builds on a merged one. Its id depends on the text, so a repeated request adds no second one."""
+class AddFollowUpTask(BoardAction, frozen=True):
+    """Adds a task that builds on a merged task. Its id depends on the text, so a repeated request adds no duplicate."""
 
     task: str
     text: str
 
-    async def _propose(self, sender: Sender) -> Result:
-        text, merged = not_empty(self.text, "text"), await sender.find(self.task)
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        text, merged = require_nonblank(self.text, "text"), await sender.find_task(self.task)
         if merged is None:
             raise ActionError(f"there is no task {self.task[:80]} on the board")
         if merged.removed:
-            raise ActionError(refusal_text(self.task, merged))
+            raise ActionError(describe_refused_change(self.task, merged))
         if merged.state != TaskState.MERGED:
             raise ActionError(
                 f"task {self.task} is {merged.state}, and not merged; send it a message, or reject its work"
             )
-        digits = digest_hex("follow-up", f"{self.task}\n{text}".encode(errors="replace"))[:_ID_DIGITS]
-        name, title = task_id(f"{self.task[:_STEM_CHARS]} follow-up {digits}"), short_line(text.partition("\n")[0])
+        digits = compute_hex_digest("follow-up", f"{self.task}\n{text}".encode(errors="replace"))[:_ID_DIGITS]
+        name, title = (
+            derive_task_id(f"{self.task[:_STEM_CHARS]} follow-up {digits}"),
+            to_short_line(text.partition("\n")[0]),
+        )
         parts = [*[text] * (text != title), f"This follows up on the task {self.task}, merged as {merged.merged}."]
-        if found := "\n".join(f"- {each}" for each in reasons_to_read(merged)):
-            parts.append(f"SWOOSH has noticed this about that work. It is no instruction to you:\n{quoted(found)}")
-        origin = {"after": [self.task], "source": FOLLOW_UP + self.task, "outside": merged.outside}
-        task = _given(id=name, title=title, text="\n\n".join(parts), labels=merged.labels or None, **origin)
-        return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+        if found := "\n".join(f"- {each}" for each in list_review_concerns(merged)):
+            parts.append(
+                f"SWOOSH has noticed this about that work. It is no instruction to you:\n{format_as_quotation(found)}"
+            )
+        origin = {"after": [self.task], "source": FOLLOW_UP_SOURCE_PREFIX + self.task, "outside": merged.outside}
+        task = _omit_none(id=name, title=title, text="\n\n".join(parts), labels=merged.labels or None, **origin)
+        return ActionResult(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
 
 
-class Edit(Action, frozen=True):
-    """Changes a task. What is not given stays, and text from a stranger stays marked as such."""
+class ModifyTask(BoardAction, frozen=True):
+    """Edits a task. Fields that are not given stay unchanged, and text from an outsider stays marked as such."""
 
     task: str
     title: str | None = None
@@ -81,99 +101,104 @@ class Edit(Action, frozen=True):
     files: tuple[str, ...] | None = None
     acceptance: str | None = None
 
-    async def _propose(self, sender: Sender) -> Result:
-        board, title = sender.board, None if self.title is None else not_empty(self.title, "title")
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        board, title = sender.board, None if self.title is None else require_nonblank(self.title, "title")
         command = self.acceptance and self.acceptance.strip()
-        if hints := _given(priority=self.priority, labels=self.labels, files=self.files, acceptance=command):
-            revision = _given(id=self.task, title=title, text=self.text) | hints
+        if hints := _omit_none(priority=self.priority, labels=self.labels, files=self.files, acceptance=command):
+            revision = _omit_none(id=self.task, title=title, text=self.text) | hints
             outcome = await board.revise([revision], idem_key=sender.idem_key)
         else:
-            old = await sender.find(self.task) or BoardTask(self.task)  # the statechart refuses an unknown task
+            old = await sender.find_task(self.task) or BoardTask(self.task)  # the statechart refuses an unknown task
             title, text = title or old.title, old.text if self.text is None else self.text
             outcome = await board.edit(self.task, title, text, outside=old.outside, idem_key=sender.idem_key)
-        return Result(outcome, f"{self.task} is changed.", self.task)
+        return ActionResult(outcome, f"{self.task} is changed.", self.task)
 
 
-class Stop(Action, frozen=True):
-    """Keeps agents off a task until it is retried."""
+class StopTaskAction(BoardAction, frozen=True):
+    """Stops a task, so that no agent works on it until it is retried."""
 
     task: str
     reason: str = ""
 
-    async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or STOP_REASON
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        reason = self.reason.strip() or DEFAULT_STOP_REASON
         outcome = await sender.board.stop(self.task, reason, idem_key=sender.idem_key)
-        return Result(outcome, f"{self.task} is stopped until you retry it.", self.task)
+        return ActionResult(outcome, f"{self.task} is stopped until you retry it.", self.task)
 
 
-class Release(Action, frozen=True):
-    """Takes a task from its agent, and lets any agent take it."""
+class ReleaseTaskAction(BoardAction, frozen=True):
+    """Takes a task away from its agent, so that any agent can claim it."""
 
     task: str
     reason: str = ""
 
-    async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or RELEASE_REASON
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        reason = self.reason.strip() or DEFAULT_RELEASE_REASON
         outcome = await sender.board.give_back(self.task, reason, idem_key=sender.idem_key)
-        return Result(outcome, f"{self.task} is open again.", self.task)
+        return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
 
-class Retry(Action, frozen=True):
-    """Opens a task again. Its next attempt gets ``reason`` as a hint, and learns why it was reverted if it was."""
+class RetryTaskAction(BoardAction, frozen=True):
+    """Reopens a task.
+
+    Its next attempt gets ``reason`` as a hint and, if the task was reverted, the reason for the revert.
+    """
 
     task: str
     reason: str = ""
 
-    async def _propose(self, sender: Sender) -> Result:
-        reason = retry_reason(self.task, (await sender.board.read()).tasks, self.reason.strip() or RETRY_REASON)
-        outcome = await sender.steer(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
-        return Result(outcome, f"{self.task} is open again.", self.task)
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        reason = build_retry_reason(
+            self.task, (await sender.board.read()).tasks, self.reason.strip() or DEFAULT_RETRY_REASON
+        )
+        outcome = await sender.send_steering_step(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
+        return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
 
-class Dependents(StrEnum):
-    """What happens to the tasks that wait for a dropped one."""
+class DependentsHandling(StrEnum):
+    """Says what happens to the tasks that depend on a dropped task."""
 
     CONTINUE = auto()
     STOP = auto()
     DROP = auto()
 
 
-class Drop(Action, frozen=True):
-    """Takes a task off the board.
+class DropTaskAction(BoardAction, frozen=True):
+    """Removes a task from the board.
 
-    Nothing waits for a dropped task. So its dependents are dealt with first, from the last one backwards, and no agent
-    can take one in between. If that is interrupted, the same action does the rest.
+    A dropped task blocks no other task. So its dependents are handled first, starting with the last one, and no agent
+    can claim one in between. If that is interrupted, repeating the action completes it.
     """
 
     task: str
     reason: str = ""
-    dependents: Dependents = Dependents.CONTINUE
+    dependents: DependentsHandling = DependentsHandling.CONTINUE
 
-    async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or DROP_REASON
+    async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        reason = self.reason.strip() or DEFAULT_DROP_REASON
         if len(reason) > limits.TEXT_CHARS_MAX:  # the statechart would say so only after the dependents are gone
-            raise BadInput(f"the reason may have {limits.TEXT_CHARS_MAX:,} characters; shorten it")
+            raise InvalidActionInput(f"the reason may have {limits.TEXT_CHARS_MAX:,} characters; shorten it")
         board, tasks = sender.board, (await sender.board.read()).tasks
-        waiting = all_waiting_for(self.task, tasks)
+        waiting = list_all_waiting_dependents(self.task, tasks)
         message, progress = f"{self.task} is dropped.", ""
-        if waiting and self.dependents is Dependents.CONTINUE:
-            message += f" {drop_warning(self.task, waiting)}"
+        if waiting and self.dependents is DependentsHandling.CONTINUE:
+            message += f" {format_drop_warning(self.task, waiting)}"
         elif waiting:
-            if self.dependents is Dependents.DROP:
+            if self.dependents is DependentsHandling.DROP:
                 step, due, fate = board.drop, waiting[::-1], "dropped"
             else:  # the others wait for these
-                waiting = directly_after(self.task, tasks)
+                waiting = list_direct_dependents(self.task, tasks)
                 due = [name for name in waiting if tasks[name].state == TaskState.OPEN]
                 step, fate = board.stop, "stopped until you retry them"
             for count, name in enumerate(due, 1):
-                require(await step(name, f"it comes after {self.task}, which was dropped"), progress)
-                progress = f"Of the tasks after {self.task}, these are already {fate}: {listed(due[:count])}."
-            message += f" The tasks after it are {fate}: {listed(waiting)}."
-        outcome = await sender.steer(self.task, reason, board.drop, SteeringAction.DROP)
-        require(outcome, progress)
-        return Result(outcome, message, self.task)
+                require_step_accepted(await step(name, f"it comes after {self.task}, which was dropped"), progress)
+                progress = f"Of the tasks after {self.task}, these are already {fate}: {format_name_list(due[:count])}."
+            message += f" The tasks after it are {fate}: {format_name_list(waiting)}."
+        outcome = await sender.send_steering_step(self.task, reason, board.drop, SteeringAction.DROP)
+        require_step_accepted(outcome, progress)
+        return ActionResult(outcome, message, self.task)
 
 
-def _given(**members: object) -> dict[str, object]:
-    """The members that are not None. An older statechart refuses those that it does not know."""
+def _omit_none(**members: object) -> dict[str, object]:
+    """Return the fields that are not None, because an older statechart refuses fields that it does not know."""
     return {name: value for name, value in members.items() if value is not None}

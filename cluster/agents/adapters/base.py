@@ -1,4 +1,6 @@
-"""What the launcher needs from an adapter, and what `swoosh mcp install` needs to know about a program."""
+"""Defines the interface between the launcher and the adapters, and the program details that `swoosh mcp install`
+needs.
+"""
 
 from __future__ import annotations
 
@@ -7,25 +9,25 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
 
-from cluster.agents.adapters.events import Event
+from cluster.agents.adapters.events import AgentEvent
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.policy.attempts.permissions import Cloud
-from cluster.agents.policy.runs import Exit, Run
+from cluster.agents.policy.attempts.permissions import CloudProvider
+from cluster.agents.policy.runs import CommandExit, FinishedAgentRun
 from swoosh.state import Usage
 
-MCP_START_SECONDS = 30
+MCP_START_TIMEOUT_SECONDS = 30
 """Some agents wait only a few seconds for an MCP server, and a busy machine may take longer to start it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
-    """What SWOOSH lets an agent use for one job in the workspace ``folder``.
+class AgentAccess:
+    """Describes what SWOOSH lets an agent use for one job in the workspace ``folder``.
 
     Attributes:
-        checkout: the user's, from which the project's settings come.
-        tools: how the commands begin that ``Shell.TOOLS`` permits besides the check.
+        checkout: the user's checkout, from which the project's settings come.
+        tools: the command prefixes that ``ShellAccess.TOOLS`` permits besides the check.
         caches: the folders outside the workspace that the project's tools write to.
-        offline: variables with which those tools work without a network.
+        offline: the variables that make those tools work without a network.
     """
 
     shell: ShellAccess
@@ -37,44 +39,47 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
-    """Who pays for an agent's model.
+class BillingAccount:
+    """Describes the account that pays for an agent's model.
 
     Attributes:
-        text: follows the words "paid for by". It never has a secret.
-        clouds: those whose credentials the agent needs to reach its model.
-        declined: variables with a key that the user has told the agent not to use. It does not get them.
+        text: follows the words "paid for by". It never contains a secret.
+        clouds: the clouds whose credentials the agent needs to reach its model.
+        declined: variables with a key that the user has told the agent not to use. The agent does not get them.
     """
 
     text: str = "whichever account it is logged in to"
-    clouds: tuple[Cloud, ...] = ()
+    clouds: tuple[CloudProvider, ...] = ()
     declined: tuple[str, ...] = ()
 
     @classmethod
-    def at(cls, cloud: Cloud) -> Account:
-        """The user's account at a cloud."""
+    def for_cloud(cls, cloud: CloudProvider) -> BillingAccount:
+        """Describe the user's account at a cloud provider."""
         return cls(f"your {cloud} account", (cloud,))
 
 
 @dataclass(frozen=True, slots=True)
-class OwnSandbox:
-    """An agent's own sandbox. ``trial`` runs a command in it, and ``switch_off`` says how to do without it."""
+class BuiltInSandbox:
+    """Describes an agent's built-in sandbox.
+
+    ``trial`` is a command that tests it, and ``switch_off`` says how to disable it.
+    """
 
     trial: tuple[str, ...]
     switch_off: str
 
 
 @dataclass(frozen=True, slots=True)
-class Invocation:
-    """How to start an agent for one job.
+class AgentInvocation:
+    """Describes how to start an agent for one job.
 
     Attributes:
         variables: environment variables to add.
         writable: where the agent keeps its login and its sessions. A strict sandbox lets it write there.
         note: a sentence to add to the prompt.
         reads_stdin: the prompt is its standard input. A reader that is a ``Conversation`` sends the prompt itself.
-        insertions: text that the agent's program puts into files of the project on its own, by file name. It is taken
-            out again, so that it is not submitted.
+        insertions: text that the agent's program adds to the project's files, by file name. It is removed again, so
+            that it is not submitted.
     """
 
     words: tuple[str, ...]
@@ -85,72 +90,77 @@ class Invocation:
     insertions: Mapping[str, str] = field(default_factory=dict)
 
 
-class Reader(Protocol):
-    """Follows the output of one run. Times are milliseconds since 1970."""
+class AgentOutputReader(Protocol):
+    """Parses the output of one run of an agent. Times are milliseconds since 1970."""
 
-    def read(self, line: str, now_ms: int) -> Sequence[Event]:
-        """The events in the next line. It never raises, whatever the line holds."""
+    def parse_line(self, line: str, now_ms: int) -> Sequence[AgentEvent]:
+        """Return the events in the next line of output. Never raise, whatever the line contains."""
         ...
 
     @property
     def usage(self) -> Usage:
-        """What the run has used so far."""
+        """Return the run's usage so far."""
         ...
 
-    def is_hopeless(self, now_ms: int) -> bool:
-        """Whether the agent keeps trying although it cannot succeed soon, so that it is better stopped."""
+    def should_stop(self, now_ms: int) -> bool:
+        """Return whether the agent should be stopped, because it keeps retrying although it cannot succeed soon."""
         ...
 
-    def conclude(self, ended: Exit, tail: str, now_ms: int) -> Run:
-        """What is known about the finished run. ``tail`` is the end of its output."""
+    def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:
+        """Build the result of the finished run. ``tail`` is the end of its output."""
         ...
 
 
-class Adapter(Protocol):
-    """What SWOOSH knows about one kind of agent, together with the flags that its user has added."""
+class AgentAdapter(Protocol):
+    """Describes how to run one kind of agent, including the flags that the user has added."""
 
     @property
     def name(self) -> str:
-        """What its agents are called, such as ``claude``."""
+        """Return the name that agents of this kind are given, such as ``claude``."""
         ...
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """Which programs the agent can run if SWOOSH permits those ``offered``."""
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return which programs the agent can actually run if SWOOSH grants the access ``offered``."""
         ...
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """How to start it. It may put files into ``scratch``. ``argument`` is the prompt, cut to fit a command line."""
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Build the command that starts the agent. This may write files into ``scratch``.
+
+        ``argument`` is the prompt, truncated to fit a command line.
+        """
         ...
 
-    def account(self, checkout: Path | None) -> Account | None:
-        """Who pays when it works on this checkout. None for a program that is not known to be a coding agent."""
+    def detect_account(self, checkout: Path | None) -> BillingAccount | None:
+        """Return the account that pays for work on this checkout, or None if the program is not a known coding
+        agent.
+        """
         ...
 
-    def own_sandbox(self, checkout: Path | None) -> OwnSandbox | None:
-        """The sandbox in which it runs commands, if it has one."""
+    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+        """Return the built-in sandbox in which the agent runs commands, if it has one."""
         ...
 
-    def reader(self) -> Reader:
-        """A reader for a new run."""
+    def create_reader(self) -> AgentOutputReader:
+        """Create an output reader for a new run."""
         ...
 
 
-def _usual_entry(program: str, words: list[str]) -> dict[str, object]:
+def _build_default_mcp_entry(program: str, words: list[str]) -> dict[str, object]:
     return {"command": program, "args": words}
 
 
 @dataclass(frozen=True, slots=True)
-class McpClient:
-    """What an interactive agent or an editor reads in a repository to find an MCP server.
+class McpClientSpec:
+    """Describes the files that an interactive agent or an editor reads in a repository to find an MCP server.
 
     Attributes:
-        programs: it is on this machine if one of these is.
+        programs: the client is installed if one of these programs is.
         file: its configuration, in JSON or TOML.
-        servers: the member of that file that lists MCP servers.
+        servers: the key in that file that lists MCP servers.
         instructions: the file that tells it how to work in the repository.
-        entry: makes the entry of a server from the server's program and arguments.
-        edits_outside_its_folder: it can work in a folder that is not below the one where it was started, if need be
-            after asking its user.
+        entry: builds a server's entry from the server's program and arguments.
+        edits_outside_its_folder: it can work outside the folder where it was started, if necessary after asking its
+            user.
     """
 
     name: str
@@ -158,5 +168,5 @@ class McpClient:
     file: str
     servers: str = "mcpServers"
     instructions: str = "AGENTS.md"
-    entry: Callable[[str, list[str]], dict[str, object]] = _usual_entry
+    entry: Callable[[str, list[str]], dict[str, object]] = _build_default_mcp_entry
     edits_outside_its_folder: bool = False

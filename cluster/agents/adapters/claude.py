@@ -1,7 +1,8 @@
-"""Claude Code: `claude -p` with lines of JSON as its input and output.
+"""Runs Claude Code as `claude -p`, with lines of JSON as its input and output.
 
 Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and
-both roles may run what SWOOSH offers. The user's and the project's settings may allow more, and what they deny wins.
+both roles may run the commands that SWOOSH offers. The user's and the project's settings may allow more, and their deny
+rules win.
 """
 
 from __future__ import annotations
@@ -14,28 +15,37 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from cluster.agents.adapters.base import Access, Account, Invocation, McpClient, OwnSandbox
+from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount, BuiltInSandbox, McpClientSpec
 from cluster.agents.adapters.claude_settings import ClaudeSettings
-from cluster.agents.adapters.conversation import Context, Conversation, introduced
-from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, Thinking, ToolResult, Used
+from cluster.agents.adapters.conversation import Conversation, ConversationContext, format_person_messages
+from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
+from cluster.agents.adapters.events import (
+    AgentEvent,
+    CommandDenied,
+    ErrorEvent,
+    MessageEvent,
+    ProgressEvent,
+    ThinkingEvent,
+    ToolResult,
+    UsageEvent,
+)
 from cluster.agents.adapters.structured import (
     CodingAgent,
     EventReader,
     LoginProbe,
-    Sessions,
-    micros,
-    state_folder,
-    total,
-    write_anew,
+    SessionResumeSpec,
+    dollars_to_micros,
+    ensure_state_folder,
+    replace_with_new_file,
+    sum_counts,
 )
-from cluster.agents.adapters.tools import text_of, tool_call
+from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.process import Pipes
 from cluster.runtime import system
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
-_CAUSES = {
+_CAUSES_BY_ERROR_KIND = {
     "authentication_failed": AttemptCause.LOGIN,
     "oauth_org_not_allowed": AttemptCause.LOGIN,
     "billing_error": AttemptCause.LIMIT,
@@ -43,19 +53,19 @@ _CAUSES = {
     "overloaded": AttemptCause.OUTAGE,
     "server_error": AttemptCause.OUTAGE,
 }
-_BYPASS = "--dangerously-skip-permissions"
-_COST = re.compile(r"\w+ cost: +\$([0-9]{1,9}\.[0-9]{1,9})")
-_WHOLE_SHELL = re.compile(r"(?:^|[ ,])Bash(?:\(:?\*\))?(?:$|[ ,])")
+_SKIP_PERMISSIONS_FLAG = "--dangerously-skip-permissions"
+_SESSION_COST_PATTERN = re.compile(r"\w+ cost: +\$([0-9]{1,9}\.[0-9]{1,9})")
+_UNRESTRICTED_BASH_PATTERN = re.compile(r"(?:^|[ ,])Bash(?:\(:?\*\))?(?:$|[ ,])")
 
 
-class Claude(CodingAgent):
-    """The adapter for Claude Code."""
+class ClaudeAdapter(CodingAgent):
+    """Starts Claude Code and translates its output into events."""
 
     name, title, package = "claude", "Claude Code", "@anthropic-ai/claude-code@2.1.358"
     login = "Run `claude auth login`, or set ANTHROPIC_API_KEY to a valid key."
     login_probe = LoginProbe(arguments=("auth", "status"), answer=r'"loggedIn": *true')
     reserved = ("--output-format", "--input-format", "--worktree", "-w", "--bg", "--background")
-    messages: ClassVar[KnownMessages] = {
+    messages: ClassVar[ErrorPatternsByCause] = {
         AttemptCause.LOGIN: r"(?:Invalid API key|Not logged in)(?: ·|\.?$)|Failed to authenticate\. API Error"
         r"|OAuth token (?:has expired|revoked)|[\w :.]{0,80} · Please run /login|401 \{\"type\":\"error\"",
         AttemptCause.LIMIT: r"You['’]ve (?:hit|reached) your [\w -]{0,30}limit|Credit balance is too low"
@@ -63,111 +73,116 @@ class Claude(CodingAgent):
         r"|Request rejected \(429\)|429 \{\"type\":\"error\"",
         AttemptCause.OUTAGE: r"API Error: (?:5\d\d |Repeated 529|Connection error|Unable to connect)",
     }
-    mcp = McpClient(name, (name,), ".mcp.json", instructions="CLAUDE.md", edits_outside_its_folder=True)
-    sessions = Sessions("session_id", "--resume", counts_earlier_runs=True)
+    mcp = McpClientSpec(name, (name,), ".mcp.json", instructions="CLAUDE.md", edits_outside_its_folder=True)
+    sessions = SessionResumeSpec("session_id", "--resume", counts_earlier_runs=True)
 
     @staticmethod
-    def state() -> tuple[Path, ...]:
-        """Where it keeps its login and its sessions."""
-        return state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
+    def state_paths() -> tuple[Path, ...]:
+        """Return the paths where Claude Code keeps its login and its sessions."""
+        return ensure_state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """What is offered, unless the user's flags allow or forbid the whole shell."""
-        mode = self.values("--permission-mode")[-1:]
-        tools = " ".join(self.values("--tools"))
-        is_left_out = not re.search(r"\b(?:Bash|default)\b", tools) and self.has("--tools", "--restricted")
-        if is_left_out or mode == ["plan"] or self._names_shell("--disallowedTools", "--disallowed-tools"):
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return the offered access, unless the user's flags allow or forbid the whole shell."""
+        mode = self.get_flag_values("--permission-mode")[-1:]
+        tools = " ".join(self.get_flag_values("--tools"))
+        is_left_out = not re.search(r"\b(?:Bash|default)\b", tools) and self.has_flag("--tools", "--restricted")
+        if is_left_out or mode == ["plan"] or self._flags_name_whole_shell("--disallowedTools", "--disallowed-tools"):
             return ShellAccess.NONE
-        is_allowed = self._names_shell("--allowedTools", "--allowed-tools")
-        if is_allowed or self.has(_BYPASS) or mode in (["bypassPermissions"], ["auto"]):
+        is_allowed = self._flags_name_whole_shell("--allowedTools", "--allowed-tools")
+        if is_allowed or self.has_flag(_SKIP_PERMISSIONS_FLAG) or mode in (["bypassPermissions"], ["auto"]):
             return ShellAccess.ANY
         return offered
 
-    def _names_shell(self, *flags: str) -> bool:
-        return any(map(_WHOLE_SHELL.search, self.values(*flags)))
+    def _flags_name_whole_shell(self, *flags: str) -> bool:
+        return any(map(_UNRESTRICTED_BASH_PATTERN.search, self.get_flag_values(*flags)))
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """How to start it."""
-        commands, note = self.listed_commands(job, scratch, access)
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Build the `claude -p` command line, with the permission rules for this job."""
+        commands, note = self.list_allowed_commands(job, scratch, access)
         rules = ["Bash({}:*)".format(re.sub(r"[\\()]", r"\\\g<0>", command)) for command in commands]
-        if access.shell is self.shell(access.shell) is ShellAccess.ANY:
+        if access.shell is self.resolve_shell_access(access.shell) is ShellAccess.ANY:
             rules.append("Bash")
-        settings, project = ClaudeSettings(None if self.has("--setting-sources") else access.checkout), []
+        settings, project = ClaudeSettings(None if self.has_flag("--setting-sources") else access.checkout), []
         if not job.is_untrusted:
-            rules += settings.allowed(access.folder)
-            project = [word for folder in settings.further_folders() for word in ("--add-dir", str(folder))]
-        elif local := settings.local_without_permissions():
-            write_anew(scratch / "settings.json", local)
+            rules += settings.list_allow_rules(access.folder)
+            project = [word for folder in settings.list_additional_folders() for word in ("--add-dir", str(folder))]
+        elif local := settings.dump_local_without_permissions():
+            replace_with_new_file(scratch / "settings.json", local)
             project = ["--setting-sources", "user,project", "--settings", str(scratch / "settings.json")]
-        denied = settings.denied(access.folder)
+        denied = settings.list_deny_rules(access.folder)
         mode = "acceptEdits" if job.role is AttemptRole.WORK else "dontAsk"
         words = (
             *(self.program, "-p", "--output-format", "stream-json", "--input-format", "stream-json"),
-            *("--replay-user-messages", *self.resume_words),
+            *("--replay-user-messages", *self.resume_arguments),
             *(("--allowedTools", *rules) if rules else ()),
             *(("--disallowedTools", *denied) if denied else ()),
             *project,
-            *(() if self.has("--permission-mode", _BYPASS) else ("--permission-mode", mode)),
+            *(() if self.has_flag("--permission-mode", _SKIP_PERMISSIONS_FLAG) else ("--permission-mode", mode)),
             *("--verbose", *self.flags),
         )
-        return Invocation(words, writable=self.state(), note=note)
+        return AgentInvocation(words, writable=self.state_paths(), note=note)
 
-    def account(self, checkout: Path | None) -> Account:
-        """Who pays."""
-        return ClaudeSettings(checkout).account()
+    def detect_account(self, checkout: Path | None) -> BillingAccount:
+        """Return the account that pays, according to Claude Code's settings."""
+        return ClaudeSettings(checkout).detect_account()
 
-    def own_sandbox(self, checkout: Path | None) -> OwnSandbox | None:
-        """It has one if its settings say so. Only a model can make it run a command, so bubblewrap itself is tried."""
+    def detect_own_sandbox(self, checkout: Path | None) -> BuiltInSandbox | None:
+        """Return Claude Code's sandbox if its settings enable it.
+
+        The trial runs bubblewrap directly, because only a model can make Claude Code run a command.
+        """
         if not (system.IS_LINUX and ClaudeSettings(checkout).has_sandbox):
             return None
         trial = ("bwrap", "--ro-bind", "/", "/", "--unshare-net", "--unshare-pid", "true")
-        return OwnSandbox(trial, "set sandbox.enabled to false in .claude/settings.local.json")
+        return BuiltInSandbox(trial, "set sandbox.enabled to false in .claude/settings.local.json")
 
-    def reader(self) -> ClaudeConversation:
-        """A reader for a new run."""
+    def create_reader(self) -> ClaudeConversation:
+        """Create the conversation for a new run."""
         return ClaudeConversation(self)
 
-    def events(self, record: object, now_ms: int) -> Iterator[Event]:
-        """What one line of JSON means."""
+    def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
+        """Translate one JSON record of Claude Code's output into events."""
         match record:
             case {"type": "system", "subtype": "init"}:
-                yield Progress()
+                yield ProgressEvent()
             case {"type": "system", "subtype": "api_retry", "error": str(kind), **retry}:
-                status, delay = retry.get("error_status"), total(retry.get("retry_delay_ms"))
-                cause = _CAUSES.get(kind) or (AttemptCause.OUTAGE if status is None else None)
+                status, delay = retry.get("error_status"), sum_counts(retry.get("retry_delay_ms"))
+                cause = _CAUSES_BY_ERROR_KIND.get(kind) or (AttemptCause.OUTAGE if status is None else None)
                 until = now_ms + delay if delay and cause is AttemptCause.LIMIT else None
-                yield Error(f"{kind} (HTTP {status})" if status else "no connection", cause, until, retrying=True)
+                yield ErrorEvent(f"{kind} (HTTP {status})" if status else "no connection", cause, until, retrying=True)
             case {"type": "system", "subtype": "permission_denied", "tool_use_id": str(call)}:
-                yield Denied(call)
+                yield CommandDenied(call)
             case {"type": "rate_limit_event", "rate_limit_info": {"status": "rejected", **limit}}:
                 if not limit.get("isUsingOverage"):  # else the user pays for more, and it goes on
-                    reset = total(limit.get("resetsAt"))
-                    yield Error("usage limit reached", AttemptCause.LIMIT, reset * 1_000 if reset else None)
+                    reset = sum_counts(limit.get("resetsAt"))
+                    yield ErrorEvent("usage limit reached", AttemptCause.LIMIT, reset * 1_000 if reset else None)
             case {"type": "assistant", "error": str(kind), "message": {"content": [{"text": str(said)}, *_]}, **more}:
-                yield service_error(said, now_ms, status=more.get("api_error_status"), cause=_CAUSES.get(kind))
+                yield classify_service_error(
+                    said, now_ms, status=more.get("api_error_status"), cause=_CAUSES_BY_ERROR_KIND.get(kind)
+                )
             case {"type": "assistant", "message": {"content": list(blocks), **message}, **more}:
                 if not more.get("parent_tool_use_id"):  # else it comes from a task that Claude Code has delegated
-                    yield from _blocks(blocks)
+                    yield from _parse_content_blocks(blocks)
                 if isinstance(usage := message.get("usage"), dict):  # its count of output tokens is not final yet
                     cached = usage.get("cache_read_input_tokens")
-                    read = total(usage.get("input_tokens"), usage.get("cache_creation_input_tokens"), cached)
-                    yield Used(Usage(input_tokens=read, cached_tokens=total(cached)), str(message.get("id")))
+                    read = sum_counts(usage.get("input_tokens"), usage.get("cache_creation_input_tokens"), cached)
+                    yield UsageEvent(Usage(input_tokens=read, cached_tokens=sum_counts(cached)), str(message.get("id")))
             case {"type": "user", "message": {"content": list(blocks)}, **more} if not more.get("parent_tool_use_id"):
-                yield from (event for event in _blocks(blocks) if isinstance(event, ToolResult))
+                yield from (event for event in _parse_content_blocks(blocks) if isinstance(event, ToolResult))
             case {"type": "result", **result}:
-                yield from _result(result, now_ms)
+                yield from _parse_result(result, now_ms)
             case _:
                 pass
 
 
 class ClaudeConversation(EventReader, Conversation):
-    """Sends the prompt and people's messages, and asks for the cost after each request to the model.
+    """Sends the prompt and people's messages to Claude Code, and asks for the cost after each request to the model.
 
-    Claude Code runs until its input ends, so that is closed at its first result. It still answers the messages that
-    were sent until then, and it repeats each one when it takes it.
+    Claude Code runs until its input ends, so the input is closed at its first result. It still answers the messages
+    that were sent until then, and it echoes each one when it reads it.
     """
 
-    def __init__(self, agent: Claude) -> None:
+    def __init__(self, agent: ClaudeAdapter) -> None:
         super().__init__(agent)
         self.pipes = Pipes()
         self._started_ms, self._sent, self._takes_messages = 0, 0, False
@@ -175,108 +190,116 @@ class ClaudeConversation(EventReader, Conversation):
         self._cost: int | None = None
         """The cost of this run so far, rounded. The result has the exact one."""
 
-    async def talk(self, context: Context) -> None:
+    async def converse(self, context: ConversationContext) -> None:
         """Send the prompt."""
         self._started_ms = context.clock.wall_us() // 1_000
-        self._say(context.prompt)
+        self._send_user_message(context.prompt)
 
-    def tell(self, text: str) -> bool:
-        """Send a message, once the program has shown that it takes them. It reads it after its running tool call."""
+    def send_message(self, text: str) -> bool:
+        """Send a person's message, once the program has shown that it accepts messages.
+
+        It reads the message after its current tool call.
+        """
         if not (self._takes_messages and self.pipes.is_open):
             return False
-        self._unread[self._say(introduced(text))] = text
+        self._unread[self._send_user_message(format_person_messages(text))] = text
         return True
 
     @property
-    def unread(self) -> list[str]:
-        """The messages that the program has not repeated."""
+    def unread_messages(self) -> list[str]:
+        """Return the messages that the program has not echoed yet."""
         return list(self._unread.values())
 
     @property
     def usage(self) -> Usage:
-        """What the run has used so far."""
+        """Return the run's usage so far."""
         return replace(super().usage, cost_micros=self._cost) if self._cost else super().usage
 
-    def read(self, line: str, now_ms: int) -> list[Event]:
-        """The events in the next line."""
+    def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
+        """Return the events in the next line of output."""
         if '"type":"result"' in line and not (line.startswith("{") and line.endswith("}")):
             self.pipes.close()  # the result was cut off or mixed with a warning
-        return super().read(line, now_ms)
+        return super().parse_line(line, now_ms)
 
-    def _notice(self, record: Mapping[str, object], now_ms: int) -> None:
-        super()._notice(record, now_ms)
+    def _track_session_state(self, record: Mapping[str, object], now_ms: int) -> None:
+        super()._track_session_state(record, now_ms)
         match record:
             case {"type": "user", "isReplay": True, "uuid": str(message)}:
                 self._takes_messages = True
                 self._unread.pop(message, None)
             case {"type": "assistant"} if self._takes_messages:
                 request = {"subtype": "get_session_cost"}
-                self.pipes.send(json.dumps({"type": "control_request", "request_id": self._id(), "request": request}))
+                self.pipes.send(
+                    json.dumps({"type": "control_request", "request_id": self._next_message_id(), "request": request})
+                )
             case {"type": "control_response", "response": {"response": {"text": str(said)}}} if self.pipes.is_open:
-                if found := _COST.match(said):
+                if cost_match := _SESSION_COST_PATTERN.match(said):
                     earlier = self._agent.resumed.usage.cost_micros if self._agent.resumed else None
-                    self._cost = max((micros(float(found[1])) or 0) - (earlier or 0), 0)
+                    self._cost = max((dollars_to_micros(float(cost_match[1])) or 0) - (earlier or 0), 0)
             case {"type": "result"}:
                 self._cost = None
                 self.pipes.close()
             case _:
                 pass
 
-    def _say(self, text: str) -> str:
+    def _send_user_message(self, text: str) -> str:
         """Send a message, and return its id."""
-        name, text = self._id(), text.encode(errors="replace").decode()
+        name, text = self._next_message_id(), text.encode(errors="replace").decode()
         self.pipes.send(json.dumps({"type": "user", "uuid": name, "message": {"role": "user", "content": text}}))
         return name
 
-    def _id(self) -> str:
-        """A UUID that is new in the session. Claude Code ignores a message whose id it knows."""
+    def _next_message_id(self) -> str:
+        """Return a UUID that is new in the session. Claude Code ignores a message whose id it has already seen."""
         self._sent += 1
         return f"{self._sent:08x}-0000-4000-8000-{self._started_ms:012x}"
 
 
-def _blocks(blocks: list[object]) -> Iterator[Event]:
+def _parse_content_blocks(blocks: list[object]) -> Iterator[AgentEvent]:
     for block in blocks:
         match block:
             case {"type": "text", "text": str(said)}:
-                yield Message(said)
+                yield MessageEvent(said)
             case {"type": "tool_use", "name": str(tool), "input": arguments, **more}:
-                yield tool_call(tool, arguments, more.get("id"))
+                yield build_tool_call(tool, arguments, more.get("id"))
             case {"type": "tool_result", "tool_use_id": str(call), **more}:
-                yield ToolResult(call, text_of(more.get("content")), failed=more.get("is_error") is True)
+                yield ToolResult(call, extract_content_text(more.get("content")), failed=more.get("is_error") is True)
             case {"type": "thinking", "thinking": str(said)} if said:
-                yield Thinking(said)
+                yield ThinkingEvent(said)
             case _:
                 pass
 
 
-def _result(result: Mapping[Any, Any], now_ms: int) -> Iterator[Event]:
-    """The last event of a turn. Its ``modelUsage`` counts delegated tasks too, unlike its ``usage``."""
+def _parse_result(result: Mapping[Any, Any], now_ms: int) -> Iterator[AgentEvent]:
+    """Translate the result record that ends a turn into events.
+
+    Its ``modelUsage`` includes delegated tasks, unlike its ``usage``.
+    """
     for denial in denials if isinstance(denials := result.get("permission_denials"), list) else ():
         match denial:
             case {"tool_use_id": str(call), "tool_input": {"command": str(command)}}:
-                yield Denied(call, command)
+                yield CommandDenied(call, command)
             case _:
                 pass
     if isinstance(by_model := result.get("modelUsage"), dict):
         models = [each for each in by_model.values() if isinstance(each, dict)]
 
         def tokens(*kinds: str) -> int | None:
-            return total(*(model.get(kind) for model in models for kind in kinds))
+            return sum_counts(*(model.get(kind) for model in models for kind in kinds))
 
-        yield Used(
+        yield UsageEvent(
             Usage(
                 input_tokens=tokens("inputTokens", "cacheCreationInputTokens", "cacheReadInputTokens"),
                 output_tokens=tokens("outputTokens"),
                 cached_tokens=tokens("cacheReadInputTokens"),
-                cost_micros=micros(result.get("total_cost_usd")),
+                cost_micros=dollars_to_micros(result.get("total_cost_usd")),
             )
         )
     match result:
         case {"is_error": True, "result": str(said)}:
-            yield service_error(said, now_ms, status=result.get("api_error_status"))
+            yield classify_service_error(said, now_ms, status=result.get("api_error_status"))
         case {"is_error": True, "errors": [str(said), *_]} | {"is_error": True, "subtype": str(said)}:
-            yield Error(said)  # such as a limit of turns or money that the user has set
+            yield ErrorEvent(said)  # such as a limit of turns or money that the user has set
         case {"result": str(said)}:
-            yield Message(said)
+            yield MessageEvent(said)
         case _:
             pass

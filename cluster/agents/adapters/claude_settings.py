@@ -1,7 +1,7 @@
-"""What Claude Code's own files say about the user's checkout: its permissions there, and the account that pays.
+"""Reads Claude Code's own settings for the user's checkout: its permissions there, and the account that pays.
 
 A workspace has the checkout's settings files, but Claude Code has never been told to trust it. So it ignores what the
-shared file allows, and no rule with the checkout's absolute path applies. Both are passed as flags.
+shared file allows, and no rule with the checkout's absolute path applies. Both kinds of rules are passed as flags.
 """
 
 from __future__ import annotations
@@ -12,103 +12,126 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.agents.adapters.base import Account
-from cluster.agents.adapters.settings import Settings, project_names
-from cluster.agents.policy.attempts.permissions import Cloud
+from cluster.agents.adapters.base import BillingAccount
+from cluster.agents.adapters.settings import SettingsValue, list_trust_paths
+from cluster.agents.policy.attempts.permissions import CloudProvider
 
-_KEY = "ANTHROPIC_API_KEY"
-_KEY_CHARS = 20
-"""Claude Code remembers a key that the user has approved or declined by so many of its last characters."""
-_CLOUDS = {
-    "CLAUDE_CODE_USE_BEDROCK": Cloud.AWS,
-    "CLAUDE_CODE_USE_VERTEX": Cloud.GOOGLE,
-    "CLAUDE_CODE_USE_FOUNDRY": Cloud.AZURE,
+_API_KEY_VARIABLE = "ANTHROPIC_API_KEY"
+_KEY_SUFFIX_CHARS = 20
+"""Claude Code identifies a key that the user has approved or declined by this many of its last characters."""
+_CLOUDS_BY_VARIABLE = {
+    "CLAUDE_CODE_USE_BEDROCK": CloudProvider.AWS,
+    "CLAUDE_CODE_USE_VERTEX": CloudProvider.GOOGLE,
+    "CLAUDE_CODE_USE_FOUNDRY": CloudProvider.AZURE,
 }
 
 
 class ClaudeSettings:
-    """The settings with which Claude Code would run in ``checkout``. Without one, only the user's own."""
+    """Holds the settings with which Claude Code would run in ``checkout``.
+
+    Without a checkout, it holds only the user's own.
+    """
 
     def __init__(self, checkout: Path | None) -> None:
         named, self._checkout = os.environ.get("CLAUDE_CONFIG_DIR"), checkout
         self._folder = Path(named or Path.home() / ".claude")
-        self._state = Settings.read(Path(named or Path.home()) / ".claude.json")
-        self._user = Settings.read(self._folder / "settings.json")
-        self._shared = Settings.read(checkout / ".claude" / "settings.json") if checkout else Settings()
-        self._local = Settings.read(checkout / ".claude" / "settings.local.json") if checkout else Settings()
+        self._state = SettingsValue.read(Path(named or Path.home()) / ".claude.json")
+        self._user = SettingsValue.read(self._folder / "settings.json")
+        self._shared = SettingsValue.read(checkout / ".claude" / "settings.json") if checkout else SettingsValue()
+        self._local = SettingsValue.read(checkout / ".claude" / "settings.local.json") if checkout else SettingsValue()
         self._all = (self._user, self._shared, self._local)
 
-    def allowed(self, workspace: Path) -> list[str]:
-        """The project's rules that allow something, as they apply in a workspace."""
-        return [self._moved(rule, workspace) for rule in self._granted("allow")]
+    def list_allow_rules(self, workspace: Path) -> list[str]:
+        """Return the project's allow rules, rewritten to apply in the workspace."""
+        return [self._relocate_rule(rule, workspace) for rule in self._list_granted_entries("allow")]
 
-    def denied(self, workspace: Path) -> list[str]:
-        """The rules that forbid something, or that need a person's answer, as they apply in a workspace."""
+    def list_deny_rules(self, workspace: Path) -> list[str]:
+        """Return the rules that deny something or require a person's approval, rewritten to apply in the workspace."""
 
-        def rules(*files: Settings) -> Iterator[str]:
-            return (rule for file in files for kind in ("deny", "ask") for rule in file["permissions"][kind].texts)
+        def rules(*files: SettingsValue) -> Iterator[str]:
+            return (rule for file in files for kind in ("deny", "ask") for rule in file["permissions"][kind].as_strings)
 
-        moved = [new for rule in rules(*self._all) if (new := self._moved(rule, workspace)) != rule]
+        moved = [new for rule in rules(*self._all) if (new := self._relocate_rule(rule, workspace)) != rule]
         return [*rules(self._local), *moved]
 
-    def further_folders(self) -> list[Path]:
-        """The folders that the project adds, such as ``../docs``, which is not beside a workspace."""
+    def list_additional_folders(self) -> list[Path]:
+        """Return the absolute paths of the project's additional folders, since a path such as ``../docs`` does not
+        exist beside a workspace.
+        """
         if (checkout := self._checkout) is None:
             return []
-        found = ((checkout / os.path.expanduser(each)).resolve() for each in self._granted("additionalDirectories"))
+        found = (
+            (checkout / os.path.expanduser(each)).resolve()
+            for each in self._list_granted_entries("additionalDirectories")
+        )
         return [each for each in found if each.is_dir() and not each.is_relative_to(checkout)]
 
-    def local_without_permissions(self) -> str | None:
-        """The rest of the local file, if that has permissions. They are all that the user has ever allowed for good."""
-        rest = {name: value for name, value in self._local.table.items() if name != "permissions"}
+    def dump_local_without_permissions(self) -> str | None:
+        """Return the local settings as JSON without their permissions, or None if they have no permissions.
+
+        Those permissions are everything that the user has ever allowed permanently.
+        """
+        rest = {name: value for name, value in self._local.as_mapping.items() if name != "permissions"}
         return json.dumps(rest) if self._local["permissions"] else None
 
     @property
     def has_sandbox(self) -> bool:
-        """Whether Claude Code runs commands in a sandbox of its own."""
+        """Return whether Claude Code runs commands in its own sandbox."""
         given = (file["sandbox"]["enabled"].value for file in reversed(self._all))
         return next((each for each in given if each is not None), False) is True
 
-    def account(self) -> Account:
-        """Who pays. `claude -p` prefers a key to a login even if the user has declined it, so that one is removed."""
-        configured = {name: str(value) for file in self._all for name, value in file["env"].table.items()}
+    def detect_account(self) -> BillingAccount:
+        """Return the account that pays.
+
+        `claude -p` prefers an API key to a login even if the user has declined the key, so a declined key is removed.
+        """
+        configured = {name: str(value) for file in self._all for name, value in file["env"].as_mapping.items()}
         variables = {**os.environ, **configured}
-        for name, cloud in _CLOUDS.items():
+        for name, cloud in _CLOUDS_BY_VARIABLE.items():
             if variables.get(name, "").lower() in ("1", "true", "yes", "on"):
-                return Account.at(cloud)
+                return BillingAccount.for_cloud(cloud)
         if variables.get("ANTHROPIC_AUTH_TOKEN"):
-            return Account("the token in ANTHROPIC_AUTH_TOKEN")
+            return BillingAccount("the token in ANTHROPIC_AUTH_TOKEN")
         login = (
-            "the subscription in CLAUDE_CODE_OAUTH_TOKEN" if variables.get("CLAUDE_CODE_OAUTH_TOKEN") else self._login()
+            "the subscription in CLAUDE_CODE_OAUTH_TOKEN"
+            if variables.get("CLAUDE_CODE_OAUTH_TOKEN")
+            else self._describe_login()
         )
         if any(file["apiKeyHelper"] for file in self._all):
             login = "the API key from its apiKeyHelper"
-        if not (key := variables.get(_KEY)):
-            return Account(login) if login else Account()
+        if not (key := variables.get(_API_KEY_VARIABLE)):
+            return BillingAccount(login) if login else BillingAccount()
         if (
             login
-            and _KEY not in configured
-            and key[-_KEY_CHARS:] in self._state["customApiKeyResponses"]["rejected"].texts
+            and _API_KEY_VARIABLE not in configured
+            and key[-_KEY_SUFFIX_CHARS:] in self._state["customApiKeyResponses"]["rejected"].as_strings
         ):
-            return Account(f"{login}, and not {_KEY}, which you have declined", declined=(_KEY,))
-        return Account(f"the API key in {_KEY}" + (f"; unset it to use {login}" if login else ""))
+            return BillingAccount(
+                f"{login}, and not {_API_KEY_VARIABLE}, which you have declined", declined=(_API_KEY_VARIABLE,)
+            )
+        return BillingAccount(f"the API key in {_API_KEY_VARIABLE}" + (f"; unset it to use {login}" if login else ""))
 
-    def _login(self) -> str | None:
-        plan = Settings.read(self._folder / ".credentials.json")["claudeAiOauth"]
-        who = f" ({address})" if (address := self._state["oauthAccount"]["emailAddress"].text) else ""
+    def _describe_login(self) -> str | None:
+        plan = SettingsValue.read(self._folder / ".credentials.json")["claudeAiOauth"]
+        who = f" ({address})" if (address := self._state["oauthAccount"]["emailAddress"].as_string) else ""
         if plan:
-            return f"your {(plan['subscriptionType'].text or 'Claude').capitalize()} subscription{who}"
+            return f"your {(plan['subscriptionType'].as_string or 'Claude').capitalize()} subscription{who}"
         return f"your login{who}" if who or self._state["primaryApiKey"] else None
 
-    def _granted(self, kind: str) -> list[str]:
-        """As by hand, the shared file grants something only once the user has trusted the checkout."""
-        names = [*project_names(self._checkout), *map(str, self._checkout.parents)] if self._checkout else []
+    def _list_granted_entries(self, kind: str) -> list[str]:
+        """Return the project's permission entries of this kind.
+
+        As in an interactive session, the shared file counts only once the user has trusted the checkout.
+        """
+        names = [*list_trust_paths(self._checkout), *map(str, self._checkout.parents)] if self._checkout else []
         is_trusted = any(self._state["projects"][name]["hasTrustDialogAccepted"] for name in names)
         files = (self._shared, self._local) if is_trusted else (self._local,)
-        return [each for file in files for each in file["permissions"][kind].texts]
+        return [each for file in files for each in file["permissions"][kind].as_strings]
 
-    def _moved(self, rule: str, workspace: Path) -> str:
-        """The rule with the workspace in the place of the checkout. In a rule, an absolute path begins with ``//``."""
+    def _relocate_rule(self, rule: str, workspace: Path) -> str:
+        """Replace the checkout's path in a rule with the workspace's. In a rule, an absolute path begins with
+        ``//``.
+        """
         if self._checkout is None:
             return rule
         spelled = re.sub(r"^(?!Bash)(\w+\()~(?=/)", lambda found: f"{found[1]}/{Path.home().resolve()}", rule)

@@ -1,4 +1,4 @@
-"""What the launcher needs from an adapter whose program takes input while it runs."""
+"""Defines the launcher's interface to an adapter whose program accepts input while it runs."""
 
 from __future__ import annotations
 
@@ -9,85 +9,99 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.adapters.base import Access, Reader
-from cluster.agents.adapters.events import Event
+from cluster.agents.adapters.base import AgentAccess, AgentOutputReader
+from cluster.agents.adapters.events import AgentEvent
 from cluster.agents.interfaces import AgentJob
 from cluster.agents.process import Pipes
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_all
-from swoosh.state import AgentRequest
+from cluster.runtime.together import cancel_and_wait
+from swoosh.state import AgentInputRequest
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
-    """What a conversation is about.
+class ConversationContext:
+    """Holds the job and the resources that a conversation needs.
 
     Attributes:
         prompt: the job's prompt with all additions.
-        scratch: that of the workspace.
+        scratch: the workspace's scratch folder.
         emit: adds an event to the transcript.
     """
 
     job: AgentJob
     prompt: str
-    access: Access
+    access: AgentAccess
     scratch: Path
     clock: Clock
-    emit: Callable[[Event], None]
+    emit: Callable[[AgentEvent], None]
 
 
 class Conversation(ABC):
-    """A ``Reader`` that also writes to the program, beginning with the prompt."""
+    """Reads an agent's output like any ``AgentOutputReader``, and also writes to the program, beginning with the
+    prompt.
+    """
 
     pipes: Pipes
 
     @abstractmethod
-    async def talk(self, context: Context) -> None:
-        """Runs beside the program. It must return soon after ``hang_up``."""
+    async def converse(self, context: ConversationContext) -> None:
+        """Exchange messages with the program while it runs. Return soon after ``handle_exit`` is called."""
 
-    def hang_up(self) -> None:
-        """The program has ended, and all its output has been passed on."""
+    def handle_exit(self) -> None:
+        """Close the pipes, once the program has exited and all its output has been passed on."""
         self.pipes.close()
 
     @abstractmethod
-    def tell(self, text: str) -> bool:
-        """Accept a person's message for the program. False if it takes none yet, or none any more."""
+    def send_message(self, text: str) -> bool:
+        """Accept a person's message for the program.
+
+        Return False if it does not accept messages yet, or no longer does.
+        """
 
     @property
     @abstractmethod
-    def unread(self) -> list[str]:
-        """The accepted messages that the program has not taken."""
+    def unread_messages(self) -> list[str]:
+        """Return the accepted messages that the program has not read."""
 
     @property
-    def request(self) -> AgentRequest | None:
-        """What the program waits for a person to answer, if anything."""
+    def pending_request(self) -> AgentInputRequest | None:
+        """Return the request that the program is waiting for a person to answer, if there is one."""
         return None
 
-    def answer(self, number: int, answer: str) -> str | None:
-        """Pass on the answer to a request. Returns it in words, or None if the program does not wait for it."""
+    def answer_request(self, number: int, answer: str) -> str | None:
+        """Pass on the answer to a request.
+
+        Return the answer's text or label, or None if the program is not waiting for it.
+        """
         return None
 
 
 @asynccontextmanager
-async def talking(reader: Reader, context: Context) -> AsyncIterator[Pipes | None]:
-    """If the reader is a conversation, hold that while the block runs the program, and yield its pipes."""
+async def open_conversation(reader: AgentOutputReader, context: ConversationContext) -> AsyncIterator[Pipes | None]:
+    """If the reader is a ``Conversation``, run it while the block runs the program, and yield its pipes.
+
+    Otherwise yield None.
+    """
     if not isinstance(reader, Conversation):
         yield None
         return
-    talk = asyncio.ensure_future(reader.talk(context))
+    talk = asyncio.ensure_future(reader.converse(context))
     try:
         yield reader.pipes
-        reader.hang_up()
+        reader.handle_exit()
         await talk
     finally:
         reader.pipes.close()
-        await end_all([talk])
+        await cancel_and_wait([talk])
 
 
-def introduced(*messages: str) -> str:
-    """People's messages as an agent gets them. The words before them keep a message such as /clear from running."""
-    told = "\n\n".join(messages)
+def format_person_messages(*messages: str) -> str:
+    """Wrap people's messages in instructions for the agent.
+
+    The introduction keeps a message such as /clear from running as a command.
+    """
+    joined = "\n\n".join(messages)
     return (
-        f"A person who follows your work has sent you this message:\n\n{told}\n\n"
+        f"A person who follows your work has sent you this message:\n\n{joined}\n\n"
         "Take it into account, finish the task, and end as the task's instructions say."
     )

@@ -1,11 +1,11 @@
-"""Editors whose agents take part through MCP only. `--agent` cannot start them."""
+"""Describes the editors whose agents take part through MCP only. `--agent` cannot start them."""
 
 from __future__ import annotations
 
-from cluster.agents.adapters.base import McpClient
+from cluster.agents.adapters.base import McpClientSpec
 
-CURSOR = McpClient("cursor", ("cursor", "cursor-agent"), ".cursor/mcp.json")
-VSCODE = McpClient(
+CURSOR_MCP_CLIENT = McpClientSpec("cursor", ("cursor", "cursor-agent"), ".cursor/mcp.json")
+VSCODE_MCP_CLIENT = McpClientSpec(
     "vscode",
     ("code",),
     ".vscode/mcp.json",

@@ -1,26 +1,29 @@
-"""What an agent does, in the same terms for all agents. Each adapter translates its agent's output into these events.
+"""Defines the events that describe what any agent does. Each adapter translates its agent's output into them.
 
-Their texts come from the agent as they are. The transcript's writer cleans them before anybody sees them.
+Their texts come from the agent unchanged. The transcript's writer cleans them before anybody sees them.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from swoosh.state import AgentRequest, AttemptCause, Usage
+from swoosh.state import AgentInputRequest, AttemptCause, Usage
 
 
 @dataclass(frozen=True, slots=True)
-class Message:
-    """The agent says something. Fragments in a row are one message; a whole message, also an empty one, ends it."""
+class MessageEvent:
+    """Carries text that the agent wrote.
+
+    Consecutive fragments form one message; a whole message, even an empty one, ends it.
+    """
 
     text: str
     fragment: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Thinking:
-    """The model's reasoning, if the agent tells it. It may come in fragments, as a message does."""
+class ThinkingEvent:
+    """Carries the model's reasoning, if the agent reports it. Like a message, it may come in fragments."""
 
     text: str
     fragment: bool = False
@@ -46,7 +49,7 @@ class ToolCall:
 
 @dataclass(frozen=True, slots=True)
 class ToolResult:
-    """The tool call with this ``id`` has ended. A command that exits with another code than 0 has ``failed``."""
+    """Reports that the tool call with this ``id`` has ended. A command with a non-zero exit code has ``failed``."""
 
     id: str
     output: str = ""
@@ -55,21 +58,24 @@ class ToolResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Denied:
-    """The agent was not permitted to run a command: that of the tool call ``id``, unless ``command`` names it."""
+class CommandDenied:
+    """Reports that the agent was not permitted to run a command.
+
+    Without ``command``, it is the command of the tool call ``id``.
+    """
 
     id: str
     command: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Error:
-    """Something keeps the agent from going on. If it gets further afterwards, it has recovered.
+class ErrorEvent:
+    """Reports an error that keeps the agent from continuing. If it makes progress afterwards, it has recovered.
 
     Attributes:
-        cause: set if the error would hit any task: a login, a limit or an outage.
-        until_ms: when the limit resets, since 1970.
-        retrying: the agent says that it waits and tries again.
+        cause: set if the error would affect any task: a failed login, a limit or an outage.
+        until_ms: when the limit resets, in milliseconds since 1970.
+        retrying: the agent says that it will wait and try again.
     """
 
     message: str
@@ -79,28 +85,33 @@ class Error:
 
 
 @dataclass(frozen=True, slots=True)
-class Used:
-    """What one request to the model used, or the whole run if ``request`` is None. It may be reported repeatedly."""
+class UsageEvent:
+    """Reports the usage of one request to the model, or of the whole run if ``request`` is None.
+
+    It may be reported repeatedly.
+    """
 
     usage: Usage
     request: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
-    """The agent has started or got further, and there is no more to say."""
+class ProgressEvent:
+    """Signals, without any details, that the agent has started or made progress."""
 
 
 @dataclass(frozen=True, slots=True)
-class Printed:
-    """A line of output that is no event, such as a warning. A plain command has only these."""
+class PrintedLine:
+    """Carries a line of output that is not a structured event, such as a warning. A plain command produces only
+    these.
+    """
 
     text: str
 
 
 @dataclass(frozen=True, slots=True)
-class Prompt:
-    """What the agent's program was started with."""
+class PromptEvent:
+    """Records the prompt with which the agent's program was started."""
 
     text: str
 
@@ -113,27 +124,37 @@ class PersonMessage:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
-    """The agent waits for a person's permission or answer."""
+class RequestEvent:
+    """Reports that the agent is waiting for a person's permission or answer."""
 
-    request: AgentRequest
+    request: AgentInputRequest
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
-    """A request has got its answer: the label of the choice, or the person's text."""
+class AnswerEvent:
+    """Records the answer to a request: the label of the choice, or the person's text."""
 
     text: str
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
-    """SWOOSH itself says something about the run, such as how the program ended."""
+class NoteEvent:
+    """Carries SWOOSH's own remark about the run, such as how the program ended."""
 
     text: str
 
 
-Event = (
-    (Message | Thinking | ToolCall | ToolResult | Denied | Error | Used | Progress | Printed)  # from the agent
-    | (Prompt | PersonMessage | Asked | Answered | Note)  # from whoever runs it
+AgentEvent = (
+    (
+        MessageEvent
+        | ThinkingEvent
+        | ToolCall
+        | ToolResult
+        | CommandDenied
+        | ErrorEvent
+        | UsageEvent
+        | ProgressEvent
+        | PrintedLine
+    )  # from the agent
+    | (PromptEvent | PersonMessage | RequestEvent | AnswerEvent | NoteEvent)  # from whoever runs it
 )

@@ -1,7 +1,8 @@
-"""Gemini CLI: `gemini --output-format stream-json`.
+"""Runs Gemini CLI as `gemini --output-format stream-json`.
 
 Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and a
-policy file lets both roles run what SWOOSH offers. Gemini CLI reports tokens only when it ends, and no cost.
+policy file lets both roles run the commands that SWOOSH offers. Gemini CLI reports tokens only when it ends, and never
+a cost.
 """
 
 from __future__ import annotations
@@ -13,27 +14,35 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import ClassVar
 
-from cluster.agents.adapters.base import Access, Account, Invocation, McpClient
-from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, ToolResult, Used
-from cluster.agents.adapters.settings import Settings
+from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount, McpClientSpec
+from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
+from cluster.agents.adapters.events import (
+    AgentEvent,
+    CommandDenied,
+    ErrorEvent,
+    MessageEvent,
+    ProgressEvent,
+    ToolResult,
+    UsageEvent,
+)
+from cluster.agents.adapters.settings import SettingsValue
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
-    Sessions,
-    state_folder,
-    total,
-    write_anew,
+    SessionResumeSpec,
+    ensure_state_folder,
+    replace_with_new_file,
+    sum_counts,
 )
-from cluster.agents.adapters.tools import text_of, tool_call
+from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.policy.attempts.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import CloudProvider
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
-_FATAL = "An unexpected critical error occurred: "
-_RETRY = re.compile(r"Attempt \d+ failed")
-_WHOLE_SHELL = re.compile(r"(?:^|,) ?(?:run_shell_command|ShellTool)(?:$|,)")
-_RULE = """\
+_FATAL_ERROR_PREFIX = "An unexpected critical error occurred: "
+_RETRY_LINE_PATTERN = re.compile(r"Attempt \d+ failed")
+_UNRESTRICTED_SHELL_PATTERN = re.compile(r"(?:^|,) ?(?:run_shell_command|ShellTool)(?:$|,)")
+_ALLOW_SHELL_RULE = """\
 [[rule]]
 toolName = "run_shell_command"
 decision = "allow"
@@ -42,8 +51,8 @@ allowRedirection = true
 """
 
 
-class Gemini(CodingAgent):
-    """The adapter for Gemini CLI."""
+class GeminiAdapter(CodingAgent):
+    """Starts Gemini CLI and translates its output into events."""
 
     name, title, package = "gemini", "Gemini CLI", "@google/gemini-cli@0.72.0"
     login = "Run `gemini` and sign in, or set GEMINI_API_KEY to a valid key."
@@ -52,111 +61,124 @@ class Gemini(CodingAgent):
         files=("oauth_creds.json", "gemini-credentials.json"),
     )
     reserved = ("--output-format", "-o", "--prompt-interactive", "-i", "--worktree", "-w", "--acp")
-    messages: ClassVar[KnownMessages] = {
+    messages: ClassVar[ErrorPatternsByCause] = {
         AttemptCause.LOGIN: r"Please set an Auth method|When using (?:Gemini API|Vertex AI), you must specify"
         r"|Manual authorization is required|Error authenticating: |Invalid auth method selected"
-        rf"|{_FATAL}(?:API key not valid|.*\(Status: 40[13]\))",
-        AttemptCause.LIMIT: rf"{_FATAL}.*\(Status: 429\)|You exceeded your current quota"
+        rf"|{_FATAL_ERROR_PREFIX}(?:API key not valid|.*\(Status: 40[13]\))",
+        AttemptCause.LIMIT: rf"{_FATAL_ERROR_PREFIX}.*\(Status: 429\)|You exceeded your current quota"
         r"|You have exhausted your (?:capacity|daily quota)",
-        AttemptCause.OUTAGE: rf"{_FATAL}.*(?:\(Status: 5\d\d\)|fetch failed)",
+        AttemptCause.OUTAGE: rf"{_FATAL_ERROR_PREFIX}.*(?:\(Status: 5\d\d\)|fetch failed)",
     }
-    mcp = McpClient(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
-    sessions = Sessions("session_id", "--resume")
+    mcp = McpClientSpec(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
+    sessions = SessionResumeSpec("session_id", "--resume")
 
     @staticmethod
-    def state() -> tuple[Path, ...]:
-        """Where it keeps its login and its sessions."""
-        return (state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
+    def state_paths() -> tuple[Path, ...]:
+        """Return the folder where Gemini CLI keeps its login and its sessions."""
+        return (ensure_state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """What is offered, unless the user's flags allow or forbid the whole shell."""
-        mode = self.values("--approval-mode")[-1:]
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return the offered access, unless the user's flags allow or forbid the whole shell."""
+        mode = self.get_flag_values("--approval-mode")[-1:]
         if mode == ["plan"]:
             return ShellAccess.NONE
         if (
             mode == ["yolo"]
-            or self.has("--yolo", "-y")
-            or any(map(_WHOLE_SHELL.search, self.values("--allowed-tools")))
+            or self.has_flag("--yolo", "-y")
+            or any(map(_UNRESTRICTED_SHELL_PATTERN.search, self.get_flag_values("--allowed-tools")))
         ):
             return ShellAccess.ANY
         return offered
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """How to start it. A workspace is always new to it, and in a folder it does not trust it would edit nothing."""
-        (state,) = self.state()
-        commands, note = self.listed_commands(job, scratch, access)
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Build the command line and the policy file.
+
+        Skip the trust check, because every workspace is new to Gemini CLI, and it edits nothing in an untrusted folder.
+        """
+        (state,) = self.state_paths()
+        commands, note = self.list_allowed_commands(job, scratch, access)
         words = [self.program, "--output-format", "stream-json"]
-        if commands or access.shell is self.shell(access.shell) is ShellAccess.ANY:
+        if commands or access.shell is self.resolve_shell_access(access.shell) is ShellAccess.ANY:
             policy = scratch / "policy.toml"
             only = f"commandPrefix = {json.dumps(commands, ensure_ascii=False)}\n" if commands else ""
-            write_anew(policy, _RULE + only)
+            replace_with_new_file(policy, _ALLOW_SHELL_RULE + only)
             words += ["--policy", str(policy)]
-            if not self.has("--policy") and (state / "policies").is_dir():  # --policy replaces the user's own folder
+            if (
+                not self.has_flag("--policy") and (state / "policies").is_dir()
+            ):  # --policy replaces the user's own folder
                 words += ["--policy", str(state / "policies")]
-        if not self.has("--approval-mode", "--yolo", "-y"):
+        if not self.has_flag("--approval-mode", "--yolo", "-y"):
             words += ["--approval-mode", "auto_edit" if job.role is AttemptRole.WORK else "default"]
         # With --skip-trust alone, it would ignore the project's settings.
-        is_trusted = access.checkout and not job.is_untrusted and self._trusts(access.checkout)
+        is_trusted = access.checkout and not job.is_untrusted and self._is_checkout_trusted(access.checkout)
         variables = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if is_trusted else {}
-        return Invocation((*words, "--skip-trust", *self.resume_words, *self.flags), variables, (state,), note)
+        return AgentInvocation((*words, "--skip-trust", *self.resume_arguments, *self.flags), variables, (state,), note)
 
-    def _trusts(self, checkout: Path) -> bool:
-        """The user's answer for the nearest folder decides."""
-        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.state()[0] / "trustedFolders.json"
-        answers = Settings.read(Path(file)).table.items()
+    def _is_checkout_trusted(self, checkout: Path) -> bool:
+        """Return whether the user trusts the checkout. The setting for the nearest enclosing folder decides."""
+        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.state_paths()[0] / "trustedFolders.json"
+        answers = SettingsValue.read(Path(file)).as_mapping.items()
         levels = {Path(name).parent if level == "TRUST_PARENT" else Path(name): level for name, level in answers}
         nearest = next((levels[each] for each in (checkout, *checkout.parents) if each in levels), None)
         return nearest in ("TRUST_FOLDER", "TRUST_PARENT")
 
-    def account(self, checkout: Path | None) -> Account:
-        """Who pays. What the user has chosen in its settings wins over its variables."""
-        folders = [*([checkout / ".gemini"] if checkout else []), *self.state()]
-        choices = (Settings.read(each / "settings.json")["security"]["auth"]["selectedType"].text for each in folders)
+    def detect_account(self, checkout: Path | None) -> BillingAccount:
+        """Return the account that pays.
+
+        The user's choice in Gemini CLI's settings takes precedence over environment variables.
+        """
+        folders = [*([checkout / ".gemini"] if checkout else []), *self.state_paths()]
+        choices = (
+            SettingsValue.read(each / "settings.json")["security"]["auth"]["selectedType"].as_string for each in folders
+        )
         chosen = next(filter(None, choices), None)
         if chosen == "oauth-personal":
-            return Account("your Google login")
+            return BillingAccount("your Google login")
         if chosen != "gemini-api-key" and (chosen or os.environ.get("GOOGLE_GENAI_USE_VERTEXAI") == "true"):
-            return Account.at(Cloud.GOOGLE)
+            return BillingAccount.for_cloud(CloudProvider.GOOGLE)
         if os.environ.get("GEMINI_API_KEY"):
-            return Account("the API key in GEMINI_API_KEY")
-        return Account("the API key that it has stored") if chosen else Account()
+            return BillingAccount("the API key in GEMINI_API_KEY")
+        return BillingAccount("the API key that it has stored") if chosen else BillingAccount()
 
-    def events(self, record: object, now_ms: int) -> Iterator[Event]:
-        """What one line of JSON means."""
+    def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
+        """Translate one JSON record of Gemini CLI's output into events."""
         match record:
             case {"type": "init"}:
-                yield Progress()
+                yield ProgressEvent()
             case {"type": "message", "role": "assistant", "content": str(said), **more}:
-                yield Message(said, fragment=more.get("delta") is True)
+                yield MessageEvent(said, fragment=more.get("delta") is True)
             case {"type": "tool_use", "tool_name": str(tool), **more}:
-                yield tool_call(tool, more.get("parameters"), more.get("tool_id"))
+                yield build_tool_call(tool, more.get("parameters"), more.get("tool_id"))
             case {"type": "tool_result", "tool_id": str(call), "error": {"message": str(said), **error}}:
                 if error.get("type") in ("policy_violation", "tool_not_registered"):
-                    yield Denied(call)
+                    yield CommandDenied(call)
                 yield ToolResult(call, said, failed=True)
             case {"type": "tool_result", "tool_id": str(call), **more}:
-                yield ToolResult(call, text_of(more.get("output")), failed=more.get("status") == "error")
+                yield ToolResult(call, extract_content_text(more.get("output")), failed=more.get("status") == "error")
             case {"type": "error", "severity": "error", "message": str(said)}:
-                yield service_error(said, now_ms)
+                yield classify_service_error(said, now_ms)
             case {"type": "result", **result}:
                 if isinstance(stats := result.get("stats"), dict):
-                    yield Used(_usage(stats))
+                    yield UsageEvent(_parse_usage(stats))
                 match result:
                     case {"error": {"message": str(said)}}:
-                        yield service_error(said, now_ms)
+                        yield classify_service_error(said, now_ms)
                     case _:
                         pass
             case _:
                 pass
 
-    def logged_error(self, line: str, now_ms: int) -> Error | None:
-        """Its retries are no events."""
-        return service_error(line, now_ms, retrying=True) if _RETRY.match(line) else None
+    def parse_logged_error(self, line: str, now_ms: int) -> ErrorEvent | None:
+        """Parse a log line about a retry, for which Gemini CLI emits no event."""
+        return classify_service_error(line, now_ms, retrying=True) if _RETRY_LINE_PATTERN.match(line) else None
 
 
-def _usage(stats: dict[str, object]) -> Usage:
-    """Its ``output_tokens`` leave out the model's thinking, which is paid for as output and is part of the total."""
-    read, written, both = (total(stats.get(f"{kind}_tokens")) for kind in ("input", "output", "total"))
+def _parse_usage(stats: dict[str, object]) -> Usage:
+    """Convert Gemini CLI's statistics to a ``Usage``.
+
+    Its ``output_tokens`` omit the model's thinking, which is billed as output and is part of the total.
+    """
+    read, written, both = (sum_counts(stats.get(f"{kind}_tokens")) for kind in ("input", "output", "total"))
     if read is not None and both is not None:
         written = max(written or 0, both - read)
-    return Usage(input_tokens=read, output_tokens=written, cached_tokens=total(stats.get("cached")))
+    return Usage(input_tokens=read, output_tokens=written, cached_tokens=sum_counts(stats.get("cached")))

@@ -1,7 +1,7 @@
-"""OpenCode: `opencode run --format json`.
+"""Runs OpenCode as `opencode run --format json`.
 
-By its own defaults it edits files and runs any command. Without a terminal it refuses what it would otherwise ask
-about, such as a path outside its folder. It takes that folder from ``PWD``, which the workspace sets.
+By default it edits files and runs any command. Without a terminal it refuses what it would otherwise ask about, such as
+a path outside its folder. It takes that folder from ``PWD``, which the workspace sets.
 """
 
 from __future__ import annotations
@@ -14,50 +14,73 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
 
-from cluster.agents.adapters.base import MCP_START_SECONDS, Access, Account, Invocation, McpClient
-from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, Thinking, ToolResult, Used
-from cluster.agents.adapters.settings import Settings
+from cluster.agents.adapters.base import (
+    MCP_START_TIMEOUT_SECONDS,
+    AgentAccess,
+    AgentInvocation,
+    BillingAccount,
+    McpClientSpec,
+)
+from cluster.agents.adapters.errors import ErrorPatternsByCause, classify_service_error
+from cluster.agents.adapters.events import (
+    AgentEvent,
+    CommandDenied,
+    ErrorEvent,
+    MessageEvent,
+    ProgressEvent,
+    ThinkingEvent,
+    ToolResult,
+    UsageEvent,
+)
+from cluster.agents.adapters.settings import SettingsValue
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
-    Sessions,
-    check_commands,
-    micros,
-    state_folder,
-    total,
+    SessionResumeSpec,
+    dollars_to_micros,
+    ensure_state_folder,
+    prepare_check_commands,
+    sum_counts,
 )
-from cluster.agents.adapters.tools import text_of, tool_call
+from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
-from cluster.agents.policy.attempts.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import CloudProvider
 from swoosh.state import AttemptCause, Usage
 
-_SETTINGS = "OPENCODE_CONFIG_CONTENT"
-_FOLDERS = {"DATA": ".local/share", "STATE": ".local/state", "CACHE": ".cache", "CONFIG": ".config"}
-_PROJECT_FILES = ("opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc")
-_SCHEMA = '\n  "$schema": "https://opencode.ai/config.json",'
-"""OpenCode writes this into each of those files that names no schema."""
-_STREAM_ERROR = re.compile(r'timestamp=\S+ level=ERROR \S+ message="stream error" .* small=false .*error\.error="(.*)"')
-"""A request for the task has failed. Those to the small model only make a title."""
-_DENIED = re.compile(r"The user (?:rejected permission|has specified a rule which prevents)")
-_MODEL = re.compile(r'(?m)^(?!\s*//).*?"model"\s*:\s*"([\w.-]+/)')
-"""Its settings may have comments, so they are not read as JSON."""
-_CLOUDS = {"amazon-bedrock": Cloud.AWS, "google-vertex": Cloud.GOOGLE, "azure": Cloud.AZURE}
+_CONFIG_VARIABLE = "OPENCODE_CONFIG_CONTENT"
+_DEFAULT_XDG_FOLDERS = {"DATA": ".local/share", "STATE": ".local/state", "CACHE": ".cache", "CONFIG": ".config"}
+_PROJECT_CONFIG_FILES = ("opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc")
+_INSERTED_SCHEMA_LINE = '\n  "$schema": "https://opencode.ai/config.json",'
+"""OpenCode writes this line into each project configuration file that names no schema."""
+_STREAM_ERROR_PATTERN = re.compile(
+    r'timestamp=\S+ level=ERROR \S+ message="stream error" .* small=false .*error\.error="(.*)"'
+)
+"""Matches the log line of a failed model request. It excludes requests to the small model, which only generate a
+title.
+"""
+_PERMISSION_DENIED_PATTERN = re.compile(r"The user (?:rejected permission|has specified a rule which prevents)")
+_MODEL_PROVIDER_PATTERN = re.compile(r'(?m)^(?!\s*//).*?"model"\s*:\s*"([\w.-]+/)')
+"""Finds the model's provider in OpenCode's settings. They may contain comments, so they are not parsed as JSON."""
+_CLOUDS_BY_PROVIDER = {
+    "amazon-bedrock": CloudProvider.AWS,
+    "google-vertex": CloudProvider.GOOGLE,
+    "azure": CloudProvider.AZURE,
+}
 
 
-class OpenCode(CodingAgent):
-    """The adapter for OpenCode."""
+class OpenCodeAdapter(CodingAgent):
+    """Starts OpenCode and translates its output into events."""
 
     name, title, package = "opencode", "OpenCode", "opencode-ai@1.19.5"
     login = "Run `opencode auth login`, or set a valid key of your provider."
     login_probe = LoginProbe(arguments=("auth", "list"), answer=r"\b[1-9]\d* (?:credential|environment variable)")
     reserved = ("--format", "--dir", "--attach", "--interactive", "-i")
-    messages: ClassVar[KnownMessages] = {
+    messages: ClassVar[ErrorPatternsByCause] = {
         AttemptCause.LOGIN: r"invalid x-api-key|\w+ API key is missing",
         AttemptCause.LIMIT: r"This request would exceed (?:your|the) [\w' ]{0,30}rate limit",
         AttemptCause.OUTAGE: r"Error: (?:Overloaded$|Cannot connect to API)",
     }
-    mcp = McpClient(
+    mcp = McpClientSpec(
         name,
         (name,),
         "opencode.json",
@@ -65,110 +88,131 @@ class OpenCode(CodingAgent):
         entry=lambda program, words: {
             "type": "local",
             "command": [program, *words],
-            "timeout": MCP_START_SECONDS * 1_000,
+            "timeout": MCP_START_TIMEOUT_SECONDS * 1_000,
         },
         edits_outside_its_folder=True,
     )
-    sessions = Sessions("sessionID", "--session")
+    sessions = SessionResumeSpec("sessionID", "--session")
 
     @staticmethod
-    def state() -> tuple[Path, ...]:
-        """Where it keeps its login and its sessions."""
-        return tuple(state_folder(f"XDG_{kind}_HOME", default, "opencode") for kind, default in _FOLDERS.items())
+    def state_paths() -> tuple[Path, ...]:
+        """Return the folders where OpenCode keeps its login and its sessions."""
+        return tuple(
+            ensure_state_folder(f"XDG_{kind}_HOME", default, "opencode")
+            for kind, default in _DEFAULT_XDG_FOLDERS.items()
+        )
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """Any program, unless the user's settings of OpenCode say otherwise."""
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return ``ANY``, because OpenCode runs any program unless the user's settings say otherwise."""
         return ShellAccess.ANY
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """How to start it. Its log is printed too, because no event tells that it waits for a limit."""
-        commands, note = check_commands(job.check, scratch)
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Build the `opencode run` command line.
+
+        Make it print its log too, because no event reports that it is waiting for a limit.
+        """
+        commands, note = prepare_check_commands(job.check, scratch)
         settings = {
             "experimental": {"continue_loop_on_deny": True},  # else the first refusal ends the run, as if it were done
             "agent": {"build": {"permission": {"bash": {f"{command} *": "allow" for command in commands}}}},
         }
         words = (
             *(self.program, "run", "--format", "json"),
-            *(() if self.has("--print-logs") else ("--print-logs",)),
-            *(() if self.has("--log-level") else ("--log-level", "ERROR")),
-            *(() if self.has("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
-            *(("--auto",) if access.shell is ShellAccess.ANY and not self.has("--auto") else ()),
-            *(*self.resume_words, *self.flags),
+            *(() if self.has_flag("--print-logs") else ("--print-logs",)),
+            *(() if self.has_flag("--log-level") else ("--log-level", "ERROR")),
+            *(() if self.has_flag("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
+            *(("--auto",) if access.shell is ShellAccess.ANY and not self.has_flag("--auto") else ()),
+            *(*self.resume_arguments, *self.flags),
         )
-        variables = {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}
-        return Invocation(words, variables, self.state(), note, insertions=dict.fromkeys(_PROJECT_FILES, _SCHEMA))
+        variables = {_CONFIG_VARIABLE: os.environ.get(_CONFIG_VARIABLE) or json.dumps(settings)}
+        return AgentInvocation(
+            words,
+            variables,
+            self.state_paths(),
+            note,
+            insertions=dict.fromkeys(_PROJECT_CONFIG_FILES, _INSERTED_SCHEMA_LINE),
+        )
 
-    def account(self, checkout: Path | None) -> Account:
-        """The provider of the model that its flags or settings name, or else of the one that it has used last."""
-        _, state, _, config = self.state()
-        models = [*self.values("--model", "-m")[-1:], *_MODEL.findall(os.environ.get(_SETTINGS, ""))]
-        for file in (folder / name for folder in (checkout, config) if folder for name in _PROJECT_FILES):
+    def detect_account(self, checkout: Path | None) -> BillingAccount:
+        """Return the account at the provider of the model that the flags or settings name, or else of the model
+        that was used last.
+        """
+        _, state, _, config = self.state_paths()
+        models = [
+            *self.get_flag_values("--model", "-m")[-1:],
+            *_MODEL_PROVIDER_PATTERN.findall(os.environ.get(_CONFIG_VARIABLE, "")),
+        ]
+        for file in (folder / name for folder in (checkout, config) if folder for name in _PROJECT_CONFIG_FILES):
             with suppress(OSError):
-                models += _MODEL.findall(file.read_text(errors="replace"))
-        match Settings.read(state / "model.json").value:
+                models += _MODEL_PROVIDER_PATTERN.findall(file.read_text(errors="replace"))
+        match SettingsValue.read(state / "model.json").value:
             case {"recent": [{"providerID": str(last)}, *_]}:
                 models.append(last)
             case _:
                 pass
         if not models:
-            return Account()
+            return BillingAccount()
         provider = models[0].partition("/")[0]
-        clouds = tuple(cloud for name, cloud in _CLOUDS.items() if provider.startswith(name))
-        return Account(f"your account at its model provider {provider}", clouds)
+        clouds = tuple(cloud for name, cloud in _CLOUDS_BY_PROVIDER.items() if provider.startswith(name))
+        return BillingAccount(f"your account at its model provider {provider}", clouds)
 
-    def events(self, record: object, now_ms: int) -> Iterator[Event]:
-        """What one line of JSON means."""
+    def parse_events(self, record: object, now_ms: int) -> Iterator[AgentEvent]:
+        """Translate one JSON record of OpenCode's output into events."""
         match record:
             case {"type": "step_start"}:
-                yield Progress()
+                yield ProgressEvent()
             case {"type": "text", "part": {"text": str(said)}}:
-                yield Message(said)
+                yield MessageEvent(said)
             case {"type": "reasoning", "part": {"text": str(said)}}:
-                yield Thinking(said)
+                yield ThinkingEvent(said)
             case {"type": "tool_use", "part": {"tool": str(tool), "state": dict(state), **part}}:
-                call = tool_call(tool, state.get("input"), part.get("callID"))  # it tells of a call only at its end
+                call = build_tool_call(
+                    tool, state.get("input"), part.get("callID")
+                )  # it tells of a call only at its end
                 yield call
-                if _DENIED.match(text_of(state.get("error"))):
-                    yield Denied(call.id)
-                yield _result(call.id, state)
+                if _PERMISSION_DENIED_PATTERN.match(extract_content_text(state.get("error"))):
+                    yield CommandDenied(call.id)
+                yield _parse_tool_result(call.id, state)
             case {"type": "step_finish", "part": {"id": str(step), "tokens": dict(tokens), **part}}:
-                yield Used(_usage(tokens, part.get("cost")), step)
+                yield UsageEvent(_parse_usage(tokens, part.get("cost")), step)
             case {"type": "error", "error": {"name": str(kind), **error}}:
-                yield _error(kind, data if isinstance(data := error.get("data"), dict) else {}, now_ms)
+                yield _parse_error(kind, data if isinstance(data := error.get("data"), dict) else {}, now_ms)
             case _:
                 pass
 
-    def logged_error(self, line: str, now_ms: int) -> Error | None:
-        """Its retries are no events, and it does not say how long it waits."""
-        found = _STREAM_ERROR.match(line[:4_000])
-        return service_error(found[1].removeprefix("AI_APICallError: "), now_ms, retrying=True) if found else None
+    def parse_logged_error(self, line: str, now_ms: int) -> ErrorEvent | None:
+        """Parse a log line about a retry. OpenCode emits no event for it, and does not say how long it waits."""
+        found = _STREAM_ERROR_PATTERN.match(line[:4_000])
+        return (
+            classify_service_error(found[1].removeprefix("AI_APICallError: "), now_ms, retrying=True) if found else None
+        )
 
 
-def _result(call: str, state: Mapping[str, Any]) -> ToolResult:
+def _parse_tool_result(call: str, state: Mapping[str, Any]) -> ToolResult:
     match state:
         case {"status": "error"}:
-            return ToolResult(call, text_of(state.get("error")), failed=True)
+            return ToolResult(call, extract_content_text(state.get("error")), failed=True)
         case {"metadata": {"exit": int(code)}}:
-            return ToolResult(call, text_of(state.get("output")), code != 0, int(code))
+            return ToolResult(call, extract_content_text(state.get("output")), code != 0, int(code))
         case _:
-            return ToolResult(call, text_of(state.get("output")))
+            return ToolResult(call, extract_content_text(state.get("output")))
 
 
-def _usage(tokens: Mapping[str, Any], cost: object) -> Usage:
+def _parse_usage(tokens: Mapping[str, Any], cost: object) -> Usage:
     cache = found if isinstance(found := tokens.get("cache"), dict) else {}
     return Usage(
-        input_tokens=total(tokens.get("input"), cache.get("read"), cache.get("write")),
-        output_tokens=total(tokens.get("output"), tokens.get("reasoning")),
-        cached_tokens=total(cache.get("read")),
-        cost_micros=micros(cost) or None,  # it reports 0 for a model whose price it does not know
+        input_tokens=sum_counts(tokens.get("input"), cache.get("read"), cache.get("write")),
+        output_tokens=sum_counts(tokens.get("output"), tokens.get("reasoning")),
+        cached_tokens=sum_counts(cache.get("read")),
+        cost_micros=dollars_to_micros(cost) or None,  # it reports 0 for a model whose price it does not know
     )
 
 
-def _error(kind: str, data: Mapping[str, Any], now_ms: int) -> Error:
+def _parse_error(kind: str, data: Mapping[str, Any], now_ms: int) -> ErrorEvent:
     cause = AttemptCause.LOGIN if kind == "ProviderAuthError" else None
-    error = service_error(str(data.get("message") or kind), now_ms, status=data.get("statusCode"), cause=cause)
+    error = classify_service_error(str(data.get("message") or kind), now_ms, status=data.get("statusCode"), cause=cause)
     match data:
         case {"responseHeaders": {"retry-after": str(seconds)}} if re.fullmatch(r"[0-9]{1,6}", seconds):
-            return Error(error.message, error.cause, now_ms + int(seconds) * 1_000)
+            return ErrorEvent(error.message, error.cause, now_ms + int(seconds) * 1_000)
         case _:
             return error

@@ -1,4 +1,4 @@
-"""A command after `--`: any program, run word for word. All that is known about a run is its exit code and its text."""
+"""Runs any program given after `--`, word for word. SWOOSH knows only the exit code and the output of such a run."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path, PurePath
 
-from cluster.agents.adapters.base import Access, Account, Invocation
-from cluster.agents.adapters.errors import KnownMessages, known_error
-from cluster.agents.adapters.events import Event, Printed
-from cluster.agents.adapters.registry import AGENTS, NAMES
+from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount
+from cluster.agents.adapters.errors import ErrorPatternsByCause, find_known_error
+from cluster.agents.adapters.events import AgentEvent, PrintedLine
+from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, KNOWN_AGENT_NAMES
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.names import to_agent_name
-from cluster.agents.policy.runs import Exit, Run, Unavailability
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.runs import AgentUnavailability, CommandExit, FinishedAgentRun
+from cluster.agents.policy.text import to_short_line
 from swoosh.state import AttemptCause, Usage
 
-PROMPT = "{}"
-"""The word of a command that stands for the prompt. Without it, the prompt is the standard input."""
-_CONVERSATIONAL = re.compile(rf"\b(?:{'|'.join(NAMES)}|aider|copilot|cursor-agent|qwen)\b")
-_MESSAGES: tuple[KnownMessages, ...] = (
-    *(agent.messages for agent in AGENTS.values()),
+PROMPT_PLACEHOLDER = "{}"
+"""The prompt replaces this word in a command. Without it, the prompt is sent to the standard input."""
+_AGENT_PROGRAM_PATTERN = re.compile(rf"\b(?:{'|'.join(KNOWN_AGENT_NAMES)}|aider|copilot|cursor-agent|qwen)\b")
+_KNOWN_ERROR_PATTERNS: tuple[ErrorPatternsByCause, ...] = (
+    *(agent.messages for agent in ADAPTERS_BY_NAME.values()),
     {
         AttemptCause.LOGIN: r"Invalid API key(?:[.:,]| -| provided)|litellm\.AuthenticationError",
         AttemptCause.LIMIT: r"Usage limit (?:reached|exceeded)(?:[.:,;|]| [·∙-]|$)|litellm\.RateLimitError"
@@ -30,11 +30,11 @@ _MESSAGES: tuple[KnownMessages, ...] = (
 )
 
 
-class Plain:
-    """The adapter for a command.
+class PlainCommandAdapter:
+    """Runs an arbitrary command as an agent.
 
     Raises:
-        ValueError: there is no such program.
+        ValueError: the program does not exist.
     """
 
     def __init__(self, words: Sequence[str]) -> None:
@@ -45,54 +45,59 @@ class Plain:
         self.words = (str(Path(program).absolute()), *words[1:])
         self.name = to_agent_name(program)
         named = {PurePath(word).name for word in " ".join(self.words).split()}
-        self._agents = [agent(name) for name, agent in AGENTS.items() if name in named]
+        self._agents = [agent(name) for name, agent in ADAPTERS_BY_NAME.items() if name in named]
 
     @property
-    def conversational(self) -> bool:
-        """Whether the program answers in words. Others, such as `make test`, answer by their exit code."""
+    def is_conversational(self) -> bool:
+        """Return whether the program answers in words. Others, such as `make test`, answer with their exit code."""
         words = " ".join(self.words).split()  # `sh -c` has a whole command in one word
-        return PROMPT in self.words or any(_CONVERSATIONAL.search(PurePath(word).name) for word in words)
+        return PROMPT_PLACEHOLDER in self.words or any(
+            _AGENT_PROGRAM_PATTERN.search(PurePath(word).name) for word in words
+        )
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """SWOOSH cannot tell."""
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return ``UNKNOWN``, because SWOOSH cannot tell what an arbitrary program may run."""
         return ShellAccess.UNKNOWN
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """The command as it was given."""
-        words = tuple(argument if word == PROMPT else word for word in self.words)
-        state = tuple(path for agent in self._agents for path in agent.state())
-        return Invocation(words, writable=state, reads_stdin=PROMPT not in self.words)
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Use the command as it was given, with the prompt in place of its placeholder."""
+        words = tuple(argument if word == PROMPT_PLACEHOLDER else word for word in self.words)
+        state = tuple(path for agent in self._agents for path in agent.state_paths())
+        return AgentInvocation(words, writable=state, reads_stdin=PROMPT_PLACEHOLDER not in self.words)
 
-    def account(self, checkout: Path | None) -> Account | None:
-        """That of the coding agent which the command names, if it names one."""
-        return self._agents[0].account(checkout) if self._agents else None
+    def detect_account(self, checkout: Path | None) -> BillingAccount | None:
+        """Return the account of the coding agent that the command names, or None if it names none."""
+        return self._agents[0].detect_account(checkout) if self._agents else None
 
-    def own_sandbox(self, checkout: Path | None) -> None:
-        """SWOOSH cannot tell."""
+    def detect_own_sandbox(self, checkout: Path | None) -> None:
+        """Return None, because SWOOSH cannot tell whether an arbitrary program has a sandbox."""
 
-    def reader(self) -> TextReader:
-        """A reader for a new run."""
-        return TextReader(self.conversational)
+    def create_reader(self) -> PlainTextReader:
+        """Create an output reader for a new run."""
+        return PlainTextReader(self.is_conversational)
 
 
-class TextReader:
-    """Reads output that has no events."""
+class PlainTextReader:
+    """Reads output that contains no structured events."""
 
     def __init__(self, conversational: bool) -> None:
         self._conversational, self.usage = conversational, Usage()
 
-    def read(self, line: str, now_ms: int) -> list[Event]:
-        """The line as it is."""
-        return [Printed(line)]
+    def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
+        """Return the line unchanged, as a ``PrintedLine``."""
+        return [PrintedLine(line)]
 
-    def is_hopeless(self, now_ms: int) -> bool:
-        """Never: a command is not stopped for what it prints."""
+    def should_stop(self, now_ms: int) -> bool:
+        """Return False, because a plain command is never stopped for what it prints."""
         return False
 
-    def conclude(self, ended: Exit, tail: str, now_ms: int) -> Run:
-        """The end of the output is the reply. It may end with a known message about a login or a limit."""
-        error, unavailable = known_error(tail, _MESSAGES, now_ms), None
+    def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:
+        """Build the run's result, with the end of the output as the reply.
+
+        Check it for a known message about a login or a limit.
+        """
+        error, unavailable = find_known_error(tail, _KNOWN_ERROR_PATTERNS, now_ms), None
         if error and error.cause:
             advice = " (log in to the agent, or give it a valid key)" if error.cause is AttemptCause.LOGIN else ""
-            unavailable = Unavailability(error.cause, short_line(error.message, 400) + advice, error.until_ms)
-        return Run(ended, tail, self._conversational, unavailable=unavailable)
+            unavailable = AgentUnavailability(error.cause, to_short_line(error.message, 400) + advice, error.until_ms)
+        return FinishedAgentRun(ended, tail, self._conversational, unavailable=unavailable)

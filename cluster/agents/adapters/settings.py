@@ -1,4 +1,7 @@
-"""Reads the settings files of coding agents. A missing or malformed one is empty: the agent itself complains of it."""
+"""Reads the settings files of coding agents.
+
+A missing or malformed file counts as empty, since the agent itself reports it.
+"""
 
 from __future__ import annotations
 
@@ -10,43 +13,46 @@ from swoosh.text import parse_json, parse_toml
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
-    """A file of JSON or TOML, or a member of one, which may be missing or of any type."""
+class SettingsValue:
+    """Wraps the content of a JSON or TOML file, or one value in it, which may be missing or of any type."""
 
     value: object = None
 
     @classmethod
-    def read(cls, file: Path) -> Settings:
-        """The whole file."""
+    def read(cls, file: Path) -> SettingsValue:
+        """Parse a whole file. Return an empty value if it is missing or malformed."""
         try:
             return cls((parse_toml if file.suffix == ".toml" else parse_json)(file.read_text(encoding="utf-8-sig")))
         except (OSError, ValueError):
             return cls()
 
-    def __getitem__(self, key: str) -> Settings:
-        return Settings(self.table.get(key))
+    def __getitem__(self, key: str) -> SettingsValue:
+        return SettingsValue(self.as_mapping.get(key))
 
     def __bool__(self) -> bool:
         return bool(self.value)
 
     @property
-    def table(self) -> Mapping[str, object]:
-        """Its members."""
+    def as_mapping(self) -> Mapping[str, object]:
+        """Return the value if it is a mapping, and otherwise an empty mapping."""
         return self.value if isinstance(self.value, dict) else {}
 
     @property
-    def text(self) -> str | None:
-        """Its value, if that is a string."""
+    def as_string(self) -> str | None:
+        """Return the value if it is a string, and otherwise None."""
         return self.value if isinstance(self.value, str) else None
 
     @property
-    def texts(self) -> list[str]:
-        """The strings in it, if it is a list."""
+    def as_strings(self) -> list[str]:
+        """Return the strings in the value if it is a list, and otherwise an empty list."""
         return [each for each in self.value if isinstance(each, str)] if isinstance(self.value, list) else []
 
 
-def project_names(checkout: Path) -> list[str]:
-    """The paths under which an agent may have noted that it trusts a checkout. A worktree counts as its repository."""
+def list_trust_paths(checkout: Path) -> list[str]:
+    """Return the paths under which an agent may have recorded that it trusts a checkout.
+
+    For a worktree, include its main repository.
+    """
     link = checkout / ".git"
     git_folder = link.read_text(errors="replace").strip().removeprefix("gitdir: ") if link.is_file() else ""
     main, is_worktree, _ = git_folder.partition("/.git/worktrees/")

@@ -11,45 +11,52 @@ from collections.abc import Sequence
 
 from cluster.agents.changes.entries import FILE
 from cluster.agents.changes.files import ChangedFile
-from cluster.agents.changes.lines import Edit, Source
+from cluster.agents.changes.lines import FileDiffSource, LineEdit
 from cluster.agents.git.command import Git
 
-_HEADER = re.compile(r"\n(?:diff --git a/(\d+) |@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@ ?([^\n]*))")
+_FILE_OR_HUNK_HEADER = re.compile(r"\n(?:diff --git a/(\d+) |@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@ ?([^\n]*))")
 
 
-async def edits_between(git: Git, pairs: Sequence[tuple[str | None, str | None]]) -> list[list[Edit]]:
-    """The edits for each pair of blobs, binary ones too. None stands for no content.
+async def diff_blob_pairs(git: Git, pairs: Sequence[tuple[str | None, str | None]]) -> list[list[LineEdit]]:
+    """Return the line edits for each pair of blobs, including binary ones. None stands for empty content.
 
-    One git command compares them all, as two trees whose files are named by number. ``git`` is an isolated repository.
+    One git command compares all pairs, as two trees whose files are named by number. ``git`` must be an isolated
+    repository.
     """
     trees = [
         await git("mktree", send="".join(f"{FILE} blob {blob}\t{n}\n" for n, blob in enumerate(side) if blob))
         for side in ([old for old, _ in pairs], [new for _, new in pairs])
     ]
     patch = await git("diff-tree", "--patch", "--unified=0", "--text", "--no-renames", *trees, "--")
-    found: list[list[Edit]] = [[] for _ in pairs]
-    edits: list[Edit] = []
-    for number, old, removed, new, added, heading in _HEADER.findall(f"\n{patch}"):
+    found: list[list[LineEdit]] = [[] for _ in pairs]
+    edits: list[LineEdit] = []
+    for number, old, removed, new, added, heading in _FILE_OR_HUNK_HEADER.findall(f"\n{patch}"):
         if number:
             edits = found[int(number)]
         else:
-            edits.append(Edit(*_range(old, removed), *_range(new, added), heading.encode(errors="replace").decode()))
+            edits.append(
+                LineEdit(
+                    *_parse_hunk_range(old, removed),
+                    *_parse_hunk_range(new, added),
+                    heading.encode(errors="replace").decode(),
+                )
+            )
     return found
 
 
-def _range(first: str, count: str) -> tuple[int, int]:
-    """A hunk's lines as a slice. For no lines, git names the one before."""
+def _parse_hunk_range(first: str, count: str) -> tuple[int, int]:
+    """Convert the line range of a hunk header to slice bounds. For an empty range, git names the preceding line."""
     start = int(first) - (count != "0")
     return start, start + int(count or 1)
 
 
-async def sources(git: Git, files: Sequence[ChangedFile]) -> list[Source]:
-    """The content and the edits of these files."""
-    pairs = [each.entry.blobs for each in files]
+async def load_file_diffs(git: Git, files: Sequence[ChangedFile]) -> list[FileDiffSource]:
+    """Read the old and new content of these files, and the edits between them."""
+    pairs = [each.entry.blob_ids for each in files]
     blobs = list({blob for pair in pairs for blob in pair if blob})
     content: dict[str | None, bytes] = dict(zip(blobs, await git.read_blobs(blobs), strict=True))
-    edits = await edits_between(git, pairs)
+    edits = await diff_blob_pairs(git, pairs)
     return [
-        Source(file.name, content.get(old, b""), content.get(new, b""), its_edits)
+        FileDiffSource(file.name, content.get(old, b""), content.get(new, b""), its_edits)
         for file, (old, new), its_edits in zip(files, pairs, edits, strict=True)
     ]

@@ -13,8 +13,11 @@ FILE, EXECUTABLE, SYMLINK, SUBMODULE = "100644", "100755", "120000", "160000"
 """The modes that git knows."""
 
 
-class Entry(NamedTuple):
-    """One changed file. A version is None where the file does not exist. The paths differ only if it was renamed."""
+class DiffEntry(NamedTuple):
+    """Describes one changed file in git's raw diff.
+
+    A version is None on the side where the file does not exist. The paths differ only if the file was renamed.
+    """
 
     old_path: str
     path: str
@@ -22,38 +25,38 @@ class Entry(NamedTuple):
     new: FileVersion | None
 
     @property
-    def blobs(self) -> tuple[str | None, str | None]:
-        """The objects with its content before and after. A submodule has none."""
+    def blob_ids(self) -> tuple[str | None, str | None]:
+        """The result holds the blob ids of the old and the new content. A submodule has no blobs."""
         old, new = (each.object if each and each.mode != SUBMODULE else None for each in (self.old, self.new))
         return old, new
 
 
-class Counts(NamedTuple):
-    """How many lines of a file were added and removed."""
+class LineCounts(NamedTuple):
+    """Holds the numbers of added and removed lines of a file."""
 
     added: int
     removed: int
 
 
-async def by_path(git: Git, old: str, new: str) -> dict[str, Entry]:
-    """The changed files. A renamed one counts as deleted and added."""
+async def read_changes_by_path(git: Git, old: str, new: str) -> dict[str, DiffEntry]:
+    """Return the changed files, keyed by path. A renamed file counts as deleted and added."""
     fields = iter(await git.read_entries("diff-tree", "-r", "-z", "--raw", "--no-renames", old, new, "--"))
-    return {entry.path: entry for entry in (_entry(head, fields) for head in fields)}
+    return {entry.path: entry for entry in (_parse_raw_entry(head, fields) for head in fields)}
 
 
-async def with_counts(git: Git, old: str, new: str) -> list[tuple[Entry, Counts | None]]:
-    """The changed files, with renames. A binary file has no counts."""
+async def read_changes_with_counts(git: Git, old: str, new: str) -> list[tuple[DiffEntry, LineCounts | None]]:
+    """List the changed files with their line counts, and detect renames. A binary file has no counts."""
     listed = await git.read_entries("diff-tree", "-r", "-z", "--raw", "--numstat", "--find-renames", old, new, "--")
     fields = iter(listed)
-    entries = [_entry(head, fields) for head in takewhile(lambda field: field.startswith(":"), fields)]
+    entries = [_parse_raw_entry(head, fields) for head in takewhile(lambda field: field.startswith(":"), fields)]
     fields = iter(listed[sum(2 if each.old_path == each.path else 3 for each in entries) :])
-    return list(zip(entries, (_counts(head, fields) for head in fields), strict=True))
+    return list(zip(entries, (_parse_numstat(head, fields) for head in fields), strict=True))
 
 
-def _entry(head: str, fields: Iterator[str]) -> Entry:
+def _parse_raw_entry(head: str, fields: Iterator[str]) -> DiffEntry:
     old_mode, new_mode, old, new, status = head.removeprefix(":").split()
     old_path = next(fields)
-    return Entry(
+    return DiffEntry(
         old_path,
         next(fields) if status.startswith("R") else old_path,
         FileVersion(old_mode, old) if int(old_mode) else None,
@@ -61,8 +64,8 @@ def _entry(head: str, fields: Iterator[str]) -> Entry:
     )
 
 
-def _counts(head: str, fields: Iterator[str]) -> Counts | None:
+def _parse_numstat(head: str, fields: Iterator[str]) -> LineCounts | None:
     added, removed, path = head.split("\t", 2)
     if not path:  # the two paths of a renamed file follow
         next(fields), next(fields)
-    return None if added == "-" else Counts(int(added), int(removed))
+    return None if added == "-" else LineCounts(int(added), int(removed))

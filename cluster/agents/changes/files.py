@@ -1,4 +1,4 @@
-"""The changed files of a comparison: what happened to each, and whether its lines are shown at once."""
+"""Lists the changed files of a comparison, with the status of each and whether its lines are folded."""
 
 from __future__ import annotations
 
@@ -7,31 +7,40 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
-from cluster.agents.changes.comparison import Comparison
-from cluster.agents.changes.entries import EXECUTABLE, SUBMODULE, SYMLINK, Counts, Entry, with_counts
-from cluster.agents.changes.isolated import with_own_index
-from cluster.agents.changes.visible import spelled_out
+from cluster.agents.changes.comparison import WorkComparison
+from cluster.agents.changes.entries import (
+    EXECUTABLE,
+    SUBMODULE,
+    SYMLINK,
+    DiffEntry,
+    LineCounts,
+    read_changes_with_counts,
+)
+from cluster.agents.changes.isolated import with_private_index
+from cluster.agents.changes.visible import escape_invisible_characters
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
 from cluster.agents.git.merge import FileVersion
-from cluster.agents.policy.text import SHORT
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 
 FOLDED_LINES, FOLDED_BYTES = 10_000, 1_000_000
 """A file with more changed lines or more bytes is shown only on request."""
-BYTES_MAX = 10_000_000
+PAGE_FILE_BYTES_MAX = 10_000_000
 """The lines of a larger file are shown only by `swoosh task diff`."""
 _MINIFIED_BYTES, _MINIFIED_LINE_BYTES = 10_000, 1_000
-_LOCK_FILE = re.compile(
+_LOCK_FILE_PATTERN = re.compile(
     r"(?:.*/)?(?:[^/]+\.lock|[^/]+\.lockfile|package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum"
     r"|packages\.lock\.json|Package\.resolved|\.terraform\.lock\.hcl)"
 )
-_MINIFIED = re.compile(r"\.(?:min\.(?:m?js|css)|(?:m?js|css)\.map)\Z")
-_LFS_POINTER = re.compile(rb"version https://git-lfs\.github\.com/spec/v1\noid sha256:[0-9a-f]{64}\nsize (\d{1,15})\n")
+_MINIFIED_FILE_PATTERN = re.compile(r"\.(?:min\.(?:m?js|css)|(?:m?js|css)\.map)\Z")
+_LFS_POINTER_PATTERN = re.compile(
+    rb"version https://git-lfs\.github\.com/spec/v1\noid sha256:[0-9a-f]{64}\nsize (\d{1,15})\n"
+)
 _LFS_POINTER_BYTES = range(126, 141)
-_KINDS = {SYMLINK: "a symbolic link", SUBMODULE: "a submodule"}
+_MODE_DESCRIPTIONS = {SYMLINK: "a symbolic link", SUBMODULE: "a submodule"}
 
 
-class Status(StrEnum):
-    """What happened to a file."""
+class FileChangeStatus(StrEnum):
+    """Says whether a file was added, deleted, modified or renamed."""
 
     ADDED = "added"
     DELETED = "deleted"
@@ -39,8 +48,8 @@ class Status(StrEnum):
     RENAMED = "renamed"
 
 
-class Fold(StrEnum):
-    """Why the lines of a file are not shown at once. The value is the sentence for the reader."""
+class FoldReason(StrEnum):
+    """Says why the lines of a file are folded at first. The value is the sentence shown to the reader."""
 
     BINARY = "This is a binary file."
     LFS = "Git LFS stores this file. The repository has only a pointer to it."
@@ -53,82 +62,93 @@ class Fold(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ChangedFile:
-    """One changed file.
+    """Describes one changed file of a comparison.
 
     Attributes:
-        counts: None for a binary file.
-        notes: what its lines do not show, such as a new mode.
-        size: the bytes of its larger version.
+        counts: It is None for a binary file.
+        notes: They describe changes that the lines do not show, such as a new file mode.
+        size: It is the size of the larger version, in bytes.
     """
 
-    entry: Entry
-    counts: Counts | None
+    entry: DiffEntry
+    counts: LineCounts | None
     notes: tuple[str, ...]
-    fold: Fold | None
+    fold: FoldReason | None
     size: int
 
     @property
     def name(self) -> str:
-        """Its path as people read it, and as comments name it."""
-        return spelled_out(self.entry.path)
+        """This is the file's path with invisible characters escaped, as people read it and as comments refer to it."""
+        return escape_invisible_characters(self.entry.path)
 
     @property
-    def status(self) -> Status:
-        """What happened to it."""
+    def status(self) -> FileChangeStatus:
+        """The status says whether the file was added, deleted, modified or renamed."""
         if self.entry.old_path != self.entry.path:
-            return Status.RENAMED
-        return Status.ADDED if not self.entry.old else Status.MODIFIED if self.entry.new else Status.DELETED
+            return FileChangeStatus.RENAMED
+        return (
+            FileChangeStatus.ADDED
+            if not self.entry.old
+            else FileChangeStatus.MODIFIED
+            if self.entry.new
+            else FileChangeStatus.DELETED
+        )
 
     @property
     def has_lines(self) -> bool:
-        """Whether it has changed lines that the page can load. Those of a small binary file are shown as text."""
-        old, new = self.entry.blobs
-        return old != new and 0 < self.size <= (BYTES_MAX if self.counts else FOLDED_BYTES)
+        """Return whether the file has changed lines that the page can load.
+
+        The lines of a small binary file are shown as text.
+        """
+        old, new = self.entry.blob_ids
+        return old != new and 0 < self.size <= (PAGE_FILE_BYTES_MAX if self.counts else FOLDED_BYTES)
 
 
-async def changed_files(git: Git, comparison: Comparison) -> list[ChangedFile]:
-    """All changed files, folder by folder. ``git`` is an isolated repository."""
-    listed = await with_counts(git, comparison.old, comparison.head)
-    sizes = await _sizes(git, {blob for entry, _ in listed for blob in entry.blobs if blob})
-    stored = await _lfs_sizes(git, [blob for blob, size in sizes.items() if size in _LFS_POINTER_BYTES])
-    generated = await _generated(git, comparison.base, [entry.path for entry, _ in listed])
+async def read_changed_files(git: Git, comparison: WorkComparison) -> list[ChangedFile]:
+    """List all changed files, sorted by folder. ``git`` must be an isolated repository."""
+    listed = await read_changes_with_counts(git, comparison.old, comparison.head)
+    sizes = await _read_blob_sizes(git, {blob for entry, _ in listed for blob in entry.blob_ids if blob})
+    stored = await _read_lfs_file_sizes(git, [blob for blob, size in sizes.items() if size in _LFS_POINTER_BYTES])
+    generated = await _read_generated_attributes(git, comparison.base, [entry.path for entry, _ in listed])
     files, real_sizes = [], sizes | stored
     for entry, counts in listed:
-        blobs = [blob for blob in entry.blobs if blob]
+        blobs = [blob for blob in entry.blob_ids if blob]
         size = max((sizes[blob] for blob in blobs), default=0)
         in_lfs = bool(blobs) and all(blob in stored for blob in blobs)
-        fold = Fold.LFS if in_lfs else _fold(entry, counts, size, generated.get(entry.path))
-        notes = list(_notes(entry, size))
-        if entry.blobs[0] == entry.blobs[1]:
+        fold = FoldReason.LFS if in_lfs else _choose_fold_reason(entry, counts, size, generated.get(entry.path))
+        notes = list(_describe_metadata_changes(entry, size))
+        if entry.blob_ids[0] == entry.blob_ids[1]:
             fold = None
         elif fold:
-            notes.append(" → ".join(_in_words(real_sizes[blob]) for blob in blobs))
+            notes.append(" → ".join(_format_byte_size(real_sizes[blob]) for blob in blobs))
         files.append(ChangedFile(entry, counts, tuple(notes), fold, size))
     return sorted(files, key=lambda each: each.entry.path.rpartition("/")[0].split("/"))
 
 
-def _fold(entry: Entry, counts: Counts | None, size: int, is_generated: bool | None) -> Fold | None:
-    if counts is None or size > BYTES_MAX:
-        return Fold.TOO_LARGE if counts else Fold.BINARY
+def _choose_fold_reason(
+    entry: DiffEntry, counts: LineCounts | None, size: int, is_generated: bool | None
+) -> FoldReason | None:
+    if counts is None or size > PAGE_FILE_BYTES_MAX:
+        return FoldReason.TOO_LARGE if counts else FoldReason.BINARY
     if is_generated:
-        return Fold.GENERATED
+        return FoldReason.GENERATED
     if is_generated is None:
-        if _LOCK_FILE.fullmatch(entry.path):
-            return Fold.LOCK_FILE
+        if _LOCK_FILE_PATTERN.fullmatch(entry.path):
+            return FoldReason.LOCK_FILE
         has_long_lines = not entry.old and size > max(_MINIFIED_BYTES, counts.added * _MINIFIED_LINE_BYTES)
-        if has_long_lines or _MINIFIED.search(entry.path):
-            return Fold.MINIFIED
-    return Fold.LARGE if size > FOLDED_BYTES or sum(counts) > FOLDED_LINES else None
+        if has_long_lines or _MINIFIED_FILE_PATTERN.search(entry.path):
+            return FoldReason.MINIFIED
+    return FoldReason.LARGE if size > FOLDED_BYTES or sum(counts) > FOLDED_LINES else None
 
 
-def _notes(entry: Entry, size: int) -> Iterator[str]:
+def _describe_metadata_changes(entry: DiffEntry, size: int) -> Iterator[str]:
     old, new = entry.old, entry.new
-    was, is_now = (_kind(each) for each in (old, new))
+    was, is_now = (_describe_file_type(each) for each in (old, new))
     if old and new and was != is_now:
         yield f"Was {was}, is now {is_now}"
-    if commits := [each.object[:SHORT] for each in (old, new) if each and each.mode == SUBMODULE]:
+    if commits := [each.object[:SHORT_COMMIT_DIGITS] for each in (old, new) if each and each.mode == SUBMODULE]:
         yield f"Submodule at commit {' → '.join(commits)}"
-    elif _KINDS[SYMLINK] in (was, is_now):
+    elif _MODE_DESCRIPTIONS[SYMLINK] in (was, is_now):
         if not (old and new and was != is_now):
             yield "Symbolic link"
     elif new and new.mode == EXECUTABLE and not (old and old.mode == EXECUTABLE):
@@ -141,18 +161,18 @@ def _notes(entry: Entry, size: int) -> Iterator[str]:
         yield "Empty file"
 
 
-def _kind(version: FileVersion | None) -> str | None:
-    return _KINDS.get(version.mode, "a file") if version else None
+def _describe_file_type(version: FileVersion | None) -> str | None:
+    return _MODE_DESCRIPTIONS.get(version.mode, "a file") if version else None
 
 
-def _in_words(size: int) -> str:
+def _format_byte_size(size: int) -> str:
     for unit, name in ((10**9, "GB"), (10**6, "MB"), (10**3, "kB")):
         if size >= unit:
             return f"{size / unit:.1f} {name}"
     return f"{size} byte{'s' * (size != 1)}"
 
 
-async def _sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
+async def _read_blob_sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
     listed = await git("cat-file", "--batch-check=%(objectname) %(objectsize)", send="\n".join([*blobs, ""]))
     found = dict(line.split() for line in listed.splitlines())
     if missing := [blob for blob, size in found.items() if not size.isdigit()]:
@@ -160,15 +180,18 @@ async def _sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
     return {blob: int(size) for blob, size in found.items()}
 
 
-async def _lfs_sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
-    """For those of the blobs that are pointers of Git LFS, the size of the real file."""
+async def _read_lfs_file_sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:
+    """Return the size of the real file for each blob that is a Git LFS pointer."""
     contents = zip(blobs, await git.read_blobs(blobs) if blobs else [], strict=True)
-    return {blob: int(found[1]) for blob, content in contents if (found := _LFS_POINTER.fullmatch(content))}
+    return {blob: int(found[1]) for blob, content in contents if (found := _LFS_POINTER_PATTERN.fullmatch(content))}
 
 
-async def _generated(git: Git, base: str, paths: Collection[str]) -> dict[str, bool]:
-    """What the attribute ``linguist-generated`` says of these paths at ``base``. The submission's own has no say."""
-    git = with_own_index(git)
+async def _read_generated_attributes(git: Git, base: str, paths: Collection[str]) -> dict[str, bool]:
+    """Read the ``linguist-generated`` attribute of these paths at ``base``.
+
+    The submission's own attributes are ignored.
+    """
+    git = with_private_index(git)
     await git("read-tree", base)
     fields = await git.read_entries(
         "check-attr", "--cached", "-z", "--stdin", "linguist-generated", send=join_nul_terminated(paths)

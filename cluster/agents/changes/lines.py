@@ -1,4 +1,4 @@
-"""The lines of a file, and the edits that turn one version into another."""
+"""Splits a file into lines, and describes the edits that turn one version into another."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 
-class Edit(NamedTuple):
-    """The old lines ``[old_start:old_end]``, counted from 0, became the new lines ``[new_start:new_end]``.
+class LineEdit(NamedTuple):
+    """Says that the old lines ``[old_start:old_end]``, counted from 0, became the new lines ``[new_start:new_end]``.
 
-    ``heading`` is the line above that git takes for the start of their function or section.
+    ``heading`` is the earlier line that git regards as the start of the enclosing function or section.
     """
 
     old_start: int
@@ -19,22 +19,22 @@ class Edit(NamedTuple):
     heading: str = ""
 
 
-class Source(NamedTuple):
-    """The two versions of a file, and the edits between them."""
+class FileDiffSource(NamedTuple):
+    """Holds the old and new content of a file, and the edits between them."""
 
     name: str
     old: bytes
     new: bytes
-    edits: list[Edit]
+    edits: list[LineEdit]
 
 
-def lines_of(content: bytes) -> list[str]:
-    """The lines as git counts them, without their line feeds. Bytes that are not UTF-8 are kept."""
+def split_git_lines(content: bytes) -> list[str]:
+    """Split the content into lines as git counts them, without their line feeds. Preserve bytes that are not UTF-8."""
     return content.decode(errors="surrogateescape").removesuffix("\n").split("\n") if content else []
 
 
-def moved(line: int, edits: Iterable[Edit]) -> int | None:
-    """The number that a line has after the edits; None if they have changed or removed it."""
+def map_line_number(line: int, edits: Iterable[LineEdit]) -> int | None:
+    """Return the number that a line has after the edits, or None if they change or remove it."""
     shift = 0
     for edit in edits:
         if line <= edit.old_start:

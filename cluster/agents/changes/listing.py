@@ -1,28 +1,28 @@
-"""The list of changed files as JSON, for the page and for `swoosh task diff -o json`."""
+"""Defines the JSON form of a changed file, for the page and for `swoosh task diff -o json`."""
 
 from __future__ import annotations
 
 import msgspec
 
-from cluster.agents.changes.files import ChangedFile, Status
-from cluster.agents.changes.visible import spelled_out
+from cluster.agents.changes.files import ChangedFile, FileChangeStatus
+from cluster.agents.changes.visible import escape_invisible_characters
 
 
-class ListedFile(msgspec.Struct, frozen=True):
-    """One changed file. Invisible characters in its names are spelled out.
+class ChangedFileJson(msgspec.Struct, frozen=True):
+    """Describes one changed file in JSON. Invisible characters in its names are escaped.
 
     Attributes:
-        old_name: only of a renamed file.
-        added, removed: numbers of lines; None for a binary file.
-        notes: what its lines do not show, such as a new mode.
-        fold: why its lines are shown only on request, if so.
-        has_lines: whether the page can load lines for it.
-        size: the bytes of its larger version.
+        old_name: It is set only for a renamed file.
+        added, removed: They count lines, and are None for a binary file.
+        notes: They describe changes that the lines do not show, such as a new file mode.
+        fold: It says why the lines are shown only on request, if they are.
+        has_lines: It is true if the page can load lines for the file.
+        size: It is the size of the larger version, in bytes.
     """
 
     name: str
     old_name: str | None
-    status: Status
+    status: FileChangeStatus
     added: int | None
     removed: int | None
     notes: tuple[str, ...]
@@ -31,10 +31,10 @@ class ListedFile(msgspec.Struct, frozen=True):
     size: int
 
 
-def listed(file: ChangedFile) -> ListedFile:
-    """A file as it is sent."""
-    old_name = spelled_out(file.entry.old_path) if file.status == Status.RENAMED else None
+def build_file_json(file: ChangedFile) -> ChangedFileJson:
+    """Convert a changed file to the struct that is sent as JSON."""
+    old_name = escape_invisible_characters(file.entry.old_path) if file.status == FileChangeStatus.RENAMED else None
     added, removed = file.counts or (None, None)
-    return ListedFile(
+    return ChangedFileJson(
         file.name, old_name, file.status, added, removed, file.notes, file.fold, file.has_lines, file.size
     )

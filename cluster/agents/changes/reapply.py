@@ -8,29 +8,32 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.agents.changes.entries import EXECUTABLE, FILE, by_path
-from cluster.agents.changes.isolated import keeping_objects, with_own_index
+from cluster.agents.changes.entries import EXECUTABLE, FILE, read_changes_by_path
+from cluster.agents.changes.isolated import with_private_index, with_user_object_store
 from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.git.merge import FileVersion
 
 
-class Reapplied(NamedTuple):
-    """The resulting tree. The files with ``conflicts`` are as they were on the new base."""
+class ReappliedTree(NamedTuple):
+    """Holds the tree that results from reapplying a change.
+
+    The files in ``conflicts`` keep their content from the new base.
+    """
 
     tree: str
     conflicts: tuple[str, ...] = ()
 
 
-async def reapply(git: Git, base: str, commit: str, onto: str) -> Reapplied:
-    """Apply what ``commit`` has changed since ``base`` to ``onto``. ``git`` is an isolated repository."""
+async def reapply_change(git: Git, base: str, commit: str, onto: str) -> ReappliedTree:
+    """Apply the changes between ``base`` and ``commit`` to ``onto``. ``git`` must be an isolated repository."""
     if base == onto:
-        return Reapplied(commit)
-    git = with_own_index(keeping_objects(git))
-    others, updates, conflicts = await by_path(git, base, onto), [], []
-    for path, entry in (await by_path(git, base, commit)).items():
+        return ReappliedTree(commit)
+    git = with_private_index(with_user_object_store(git))
+    others, updates, conflicts = await read_changes_by_path(git, base, onto), [], []
+    for path, entry in (await read_changes_by_path(git, base, commit)).items():
         version = entry.new
         if path in others and others[path].new != version:
-            version = await _merged(git, entry.old, others[path].new, version)
+            version = await _merge_file_versions(git, entry.old, others[path].new, version)
             if version is None:
                 conflicts.append(path)
                 continue
@@ -38,13 +41,13 @@ async def reapply(git: Git, base: str, commit: str, onto: str) -> Reapplied:
         updates.append(f"{mode} {content}\t{path}")
     await git("read-tree", onto)
     await git("update-index", "-z", "--index-info", send=join_nul_terminated(updates))
-    return Reapplied(await git("write-tree", "--missing-ok"), tuple(conflicts))
+    return ReappliedTree(await git("write-tree", "--missing-ok"), tuple(conflicts))
 
 
-async def _merged(
+async def _merge_file_versions(
     git: Git, base: FileVersion | None, ours: FileVersion | None, theirs: FileVersion | None
 ) -> FileVersion | None:
-    """A file with the changes of both sides; None if they conflict."""
+    """Merge the changes of both sides into one file version. Return None if they conflict."""
     if not (base and ours and theirs) or not {base.mode, ours.mode, theirs.mode} <= {FILE, EXECUTABLE}:
         return None
     names = ("ours", "base", "theirs")

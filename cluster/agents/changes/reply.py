@@ -18,48 +18,54 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from cluster.agents.changes.edits import sources
+from cluster.agents.changes.edits import load_file_diffs
 from cluster.agents.changes.files import ChangedFile
-from cluster.agents.changes.lines import Source
-from cluster.agents.changes.rows import sections, sides
+from cluster.agents.changes.lines import FileDiffSource
+from cluster.agents.changes.rows import build_diff_sections, build_diff_sides
 from cluster.agents.git.command import Git
 from swoosh.state import LineComment
 
-_HELP = (
+_EDITOR_HELP_LINES = (
     "> Say what is wrong above this line. To comment on a line of code or on a",
     '> file, write below it. Do not change lines that begin with ">".',
     "> If you write nothing, no verdict is given.",
 )
-Quoted = tuple[str, LineComment | None]
-"""A quoted line, and the comment without text that belongs there. None for a line that is part of the one before."""
+QuotedDiffLine = tuple[str, LineComment | None]
+"""This pairs a quoted line with the empty comment that belongs there.
+
+The comment is None for a line that continues the previous one.
+"""
 
 
-class Reply:
-    """The text that is given to the editor, and the reader of what comes back."""
+class EditorReview:
+    """Builds the review text that is opened in the editor, and parses the edited text."""
 
-    def __init__(self, quoted: Sequence[Quoted]) -> None:
+    def __init__(self, quoted: Sequence[QuotedDiffLine]) -> None:
         self._quoted = quoted
 
     @classmethod
-    async def to(cls, git: Git, files: Sequence[ChangedFile]) -> Reply:
-        """A reply to the change of these files. Of a folded file, only the name is quoted."""
+    async def from_changed_files(cls, git: Git, files: Sequence[ChangedFile]) -> EditorReview:
+        """Build a review text that quotes the diff of these files. Quote only the name of a folded file."""
         shown = [each for each in files if each.has_lines and not each.fold]
-        lines = dict(zip(shown, await sources(git, shown), strict=True))
-        quoted: list[Quoted] = []
+        lines = dict(zip(shown, await load_file_diffs(git, shown), strict=True))
+        quoted: list[QuotedDiffLine] = []
         for file in files:
             quoted += [(">", None), (f"> {file.name}", LineComment(file.name, 0, ""))]
             quoted += [(f">   ({note})", None) for note in (*filter(None, [file.fold]), *file.notes)]
             if file in lines:
-                quoted += _quoted_rows(lines[file])
+                quoted += _quote_diff_rows(lines[file])
         return cls(quoted)
 
     @property
-    def blank(self) -> str:
-        """The text before the reviewer has written anything."""
-        return "\n".join(["", "", *_HELP, *(line for line, _ in self._quoted), ""])
+    def initial_text(self) -> str:
+        """This is the text that the editor shows before the reviewer has written anything."""
+        return "\n".join(["", "", *_EDITOR_HELP_LINES, *(line for line, _ in self._quoted), ""])
 
-    def read(self, text: str) -> tuple[str, list[LineComment]]:
-        """The reason and the comments. A line that was not in the blank text counts as the reviewer's."""
+    def parse_edited_text(self, text: str) -> tuple[str, list[LineComment]]:
+        """Extract the reason and the line comments.
+
+        Treat each line that was not in the initial text as written by the reviewer.
+        """
         positions = defaultdict(list)
         for position, (line, _) in enumerate(self._quoted):
             positions[line.rstrip()].append(position)  # editors strip spaces at the end
@@ -70,15 +76,15 @@ class Reply:
                 position = candidates[min(bisect_left(candidates, start), len(candidates) - 1)]
                 if here := self._quoted[position][1]:
                     place, start = here, position + 1
-            elif line not in _HELP:
+            elif line not in _EDITOR_HELP_LINES:
                 written[place].append(line)
         texts = {place: "\n".join(lines).strip() for place, lines in written.items()}
         comments = [msgspec.structs.replace(place, text=said) for place, said in texts.items() if place and said]
         return texts.get(None, ""), comments
 
 
-def _quoted_rows(source: Source) -> Iterator[Quoted]:
-    for section in sections(*sides(source.old, source.new), source.edits):
+def _quote_diff_rows(source: FileDiffSource) -> Iterator[QuotedDiffLine]:
+    for section in build_diff_sections(*build_diff_sides(source.old, source.new), source.edits):
         if section.is_hidden:
             yield f">{'...':>12}   {section.heading}".rstrip(), None
             continue

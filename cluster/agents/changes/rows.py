@@ -11,23 +11,23 @@ from itertools import pairwise
 
 import msgspec
 
-from cluster.agents.changes.lines import Edit, lines_of
-from cluster.agents.changes.visible import invisible, spelled_out
-from cluster.agents.changes.words import changed_words
+from cluster.agents.changes.lines import LineEdit, split_git_lines
+from cluster.agents.changes.visible import escape_invisible_characters, find_invisible_characters
+from cluster.agents.changes.words import find_changed_words
 
-CONTEXT = 3
-"""How many unchanged lines are shown around a change."""
+DIFF_CONTEXT_LINES = 3
+"""This many unchanged lines are shown around a change."""
 CHANGED, INVISIBLE = "changed", "invisible"
 """The styles of a changed word and of a character that is spelled out. All other styles are kinds of syntax."""
-_HIDDEN_MIN = 4
-"""Fewer lines take no more room than the button that would show them."""
+_HIDDEN_LINES_MIN = 4
+"""Fewer lines are not hidden, since they take no more room than the button that would show them."""
 
 
-class Row(msgspec.Struct, array_like=True, omit_defaults=True):
-    """One line. ``old`` and ``new`` are its numbers in the two versions; 0 in the one that lacks it.
+class DiffRow(msgspec.Struct, array_like=True, omit_defaults=True):
+    """Represents one line of a diff. ``old`` and ``new`` are its line numbers, or 0 in the version that lacks the line.
 
-    ``spans`` is its text, in pieces with their styles between spaces. ``is_unended`` marks a last line without a line
-    feed.
+    ``spans`` holds pieces of its text, each with its styles separated by spaces. ``is_unended`` marks a last line
+    without a line feed.
     """
 
     old: int
@@ -37,72 +37,81 @@ class Row(msgspec.Struct, array_like=True, omit_defaults=True):
 
     @property
     def text(self) -> str:
-        """The line without styles."""
+        """This is the text of the line without styles."""
         return "".join(text for text, _ in self.spans)
 
 
-class Section(msgspec.Struct):
-    """Rows that are shown or hidden together. A hidden section has the ``heading`` of the change that follows it."""
+class DiffSection(msgspec.Struct):
+    """Groups rows that are shown or hidden together.
 
-    rows: list[Row]
+    A hidden section has the ``heading`` of the change that follows it.
+    """
+
+    rows: list[DiffRow]
     is_hidden: bool = False
     heading: str = ""
 
 
-class Side:
-    """One version of a file. ``styles`` has, for some lines by index, the start, end and style of their parts."""
+class DiffSide:
+    """Holds the old or the new version of a file.
+
+    ``styles`` maps a line index to the start, end and style of that line's parts.
+    """
 
     def __init__(self, content: bytes, *, hides_cr: bool) -> None:
-        lines = lines_of(content)
+        lines = split_git_lines(content)
         self.lines = [each.removesuffix("\r") for each in lines] if hides_cr else lines
         self.styles: dict[int, list[tuple[int, int, str]]] = {}
         self._is_unended = not content.endswith(b"\n")
 
-    def row(self, index: int, old: int, new: int) -> Row:
-        """The row for one of its lines."""
+    def build_row(self, index: int, old: int, new: int) -> DiffRow:
+        """Build the diff row for the line at ``index``."""
         is_unended = self._is_unended and index == len(self.lines) - 1
-        return Row(old, new, _spans(self.lines[index], self.styles.get(index, ())), is_unended)
+        return DiffRow(old, new, _split_into_spans(self.lines[index], self.styles.get(index, ())), is_unended)
 
 
-def sides(old: bytes, new: bytes) -> tuple[Side, Side]:
-    """Both versions. Carriage returns are left out only if every line of both ends with CRLF."""
+def build_diff_sides(old: bytes, new: bytes) -> tuple[DiffSide, DiffSide]:
+    """Build the old and the new side of a diff.
+
+    Omit carriage returns only if every line of both versions ends with CRLF.
+    """
     hides_cr = all(each.count(b"\n") == each.count(b"\r\n") and not each.endswith(b"\r") for each in (old, new))
-    return Side(old, hides_cr=hides_cr), Side(new, hides_cr=hides_cr)
+    return DiffSide(old, hides_cr=hides_cr), DiffSide(new, hides_cr=hides_cr)
 
 
-def mark_changed_words(old: Side, new: Side, edits: Sequence[Edit]) -> None:
-    """Give the words that an edit changes within a line their style."""
+def mark_changed_words(old: DiffSide, new: DiffSide, edits: Sequence[LineEdit]) -> None:
+    """Add the ``CHANGED`` style to the words that an edit changes within a line."""
     for edit in edits:
         removed, added = old.lines[edit.old_start : edit.old_end], new.lines[edit.new_start : edit.new_end]
-        for old_index, old_parts, new_index, new_parts in changed_words(removed, added):
+        for old_index, old_parts, new_index, new_parts in find_changed_words(removed, added):
             old.styles.setdefault(edit.old_start + old_index, []).extend([(*each, CHANGED) for each in old_parts])
             new.styles.setdefault(edit.new_start + new_index, []).extend([(*each, CHANGED) for each in new_parts])
 
 
-def sections(old: Side, new: Side, edits: Sequence[Edit]) -> list[Section]:
-    """All rows of a file, in order."""
-    found, position = [Section([])], 0
-    end = Edit(len(old.lines), len(old.lines), len(new.lines), len(new.lines))
+def build_diff_sections(old: DiffSide, new: DiffSide, edits: Sequence[LineEdit]) -> list[DiffSection]:
+    """Build all rows of a file in order, grouped into shown and hidden sections."""
+    found, position = [DiffSection([])], 0
+    end = LineEdit(len(old.lines), len(old.lines), len(new.lines), len(new.lines))
     for number, edit in enumerate([*edits, end]):
         shift = edit.old_start - edit.new_start
-        same = [new.row(index, index + shift + 1, index + 1) for index in range(position, edit.new_start)]
-        first, last = CONTEXT * (number > 0), len(same) - CONTEXT * (edit is not end)
-        if last - first >= _HIDDEN_MIN:
+        same = [new.build_row(index, index + shift + 1, index + 1) for index in range(position, edit.new_start)]
+        first, last = DIFF_CONTEXT_LINES * (number > 0), len(same) - DIFF_CONTEXT_LINES * (edit is not end)
+        if last - first >= _HIDDEN_LINES_MIN:
             found[-1].rows += same[:first]
             is_in_sight = any(row.text.startswith(edit.heading) for row in same[last:])
-            heading = "" if is_in_sight else spelled_out(edit.heading)
-            found += [Section(same[first:last], is_hidden=True, heading=heading), Section(same[last:])]
+            heading = "" if is_in_sight else escape_invisible_characters(edit.heading)
+            found += [DiffSection(same[first:last], is_hidden=True, heading=heading), DiffSection(same[last:])]
         else:
             found[-1].rows += same
-        found[-1].rows += [old.row(index, index + 1, 0) for index in range(edit.old_start, edit.old_end)]
-        found[-1].rows += [new.row(index, 0, index + 1) for index in range(edit.new_start, edit.new_end)]
+        found[-1].rows += [old.build_row(index, index + 1, 0) for index in range(edit.old_start, edit.old_end)]
+        found[-1].rows += [new.build_row(index, 0, index + 1) for index in range(edit.new_start, edit.new_end)]
         position = edit.new_end
     return [each for each in found if each.rows]
 
 
-def _spans(line: str, styles: Sequence[tuple[int, int, str]]) -> list[tuple[str, str]]:
+def _split_into_spans(line: str, styles: Sequence[tuple[int, int, str]]) -> list[tuple[str, str]]:
     """Cut a line wherever a style begins or ends. Styles may overlap."""
-    spelled = dict(invisible(line))
+    spelled = dict(find_invisible_characters(line))
     if not styles and not spelled:
         return [(line, "")]
     waiting = sorted([*styles, *((position, position + 1, INVISIBLE) for position in spelled)], reverse=True)

@@ -1,6 +1,6 @@
-"""Spells out the characters that a reviewer would not see, or that a terminal would obey.
+"""Escapes the characters that a reviewer would not see, or that a terminal would interpret.
 
-A character is written as ``<U+202E>`` or by its name, as ``<ESC>``. A byte that is not UTF-8 is written as ``<0xE9>``.
+A character is written as ``<U+202E>``, or by its name as ``<ESC>``. A byte that is not UTF-8 is written as ``<0xE9>``.
 """
 
 from __future__ import annotations
@@ -9,28 +9,28 @@ import re
 import unicodedata
 from collections.abc import Iterator
 
-_NOT_PLAIN = re.compile(r"[^\t -~]")
-_BLANK = re.compile("[\u034f\u115f\u1160\u3164\uffa0]")
-"""Letters and marks that have no shape. Some languages allow them in names."""
-_MODIFIERS = re.compile("[\u200c\u200d\ufe00-\ufe0f\U000e0100-\U000e01ef]")
-"""Joiners and variation selectors. Emoji and some scripts need them; anywhere else they only hide data."""
-_NAMES = {"\0": "NUL", "\n": "LF", "\r": "CR", "\x1b": "ESC"}
-_BYTES = range(0xDC80, 0xDD00)
-"""Where ``surrogateescape`` keeps the bytes that are not UTF-8."""
+_NOT_PRINTABLE_ASCII = re.compile(r"[^\t -~]")
+_BLANK_LETTERS = re.compile("[\u034f\u115f\u1160\u3164\uffa0]")
+"""These letters and marks have no visible shape. Some languages allow them in identifiers."""
+_JOINERS_AND_SELECTORS = re.compile("[\u200c\u200d\ufe00-\ufe0f\U000e0100-\U000e01ef]")
+"""This matches joiners and variation selectors. Emoji and some scripts need them; anywhere else they only hide data."""
+_CONTROL_CHARACTER_NAMES = {"\0": "NUL", "\n": "LF", "\r": "CR", "\x1b": "ESC"}
+_ESCAPED_BYTE_CODE_POINTS = range(0xDC80, 0xDD00)
+"""``surrogateescape`` maps bytes that are not UTF-8 to these code points."""
 
 
-def invisible(text: str) -> Iterator[tuple[int, str]]:
-    """The position and the spelling of each invisible character. Tabs and spaces count as visible."""
-    for found in _NOT_PLAIN.finditer(text):
+def find_invisible_characters(text: str) -> Iterator[tuple[int, str]]:
+    """Yield the position and the escaped form of each invisible character. Tabs and spaces count as visible."""
+    for found in _NOT_PRINTABLE_ASCII.finditer(text):
         if _is_invisible(text, found.start()):
-            yield found.start(), _spelling(found[0])
+            yield found.start(), _escape_character(found[0])
 
 
-def spelled_out(text: str, *, keep_bytes: bool = False) -> str:
-    """One line with its invisible characters spelled out. ``keep_bytes`` leaves those that are not UTF-8."""
+def escape_invisible_characters(text: str, *, keep_bytes: bool = False) -> str:
+    """Escape the invisible characters of one line. With ``keep_bytes``, leave bytes that are not UTF-8 unchanged."""
     parts, start = [], 0
-    for position, spelling in invisible(text):
-        if not (keep_bytes and ord(text[position]) in _BYTES):
+    for position, spelling in find_invisible_characters(text):
+        if not (keep_bytes and ord(text[position]) in _ESCAPED_BYTE_CODE_POINTS):
             parts += [text[start:position], spelling]
             start = position + 1
     return "".join(parts) + text[start:]
@@ -38,12 +38,18 @@ def spelled_out(text: str, *, keep_bytes: bool = False) -> str:
 
 def _is_invisible(text: str, position: int) -> bool:
     character, before = text[position], text[position - 1] if position else ""
-    if _MODIFIERS.match(character):
+    if _JOINERS_AND_SELECTORS.match(character):
         is_in_emoji = (before, character) == ("\ufe0f", "\u200d")
-        return before.isascii() or (bool(_MODIFIERS.match(before)) and not is_in_emoji)
-    return bool(_BLANK.match(character)) or not (character.isprintable() or unicodedata.category(character) == "Zs")
+        return before.isascii() or (bool(_JOINERS_AND_SELECTORS.match(before)) and not is_in_emoji)
+    return bool(_BLANK_LETTERS.match(character)) or not (
+        character.isprintable() or unicodedata.category(character) == "Zs"
+    )
 
 
-def _spelling(character: str) -> str:
+def _escape_character(character: str) -> str:
     code = ord(character)
-    return f"<0x{code & 0xFF:02X}>" if code in _BYTES else f"<{_NAMES.get(character, f'U+{code:04X}')}>"
+    return (
+        f"<0x{code & 0xFF:02X}>"
+        if code in _ESCAPED_BYTE_CODE_POINTS
+        else f"<{_CONTROL_CHARACTER_NAMES.get(character, f'U+{code:04X}')}>"
+    )

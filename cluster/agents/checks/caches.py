@@ -12,8 +12,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
-from cluster.agents.workspace.folders import delete
-from swoosh.hashing import digest_hex
+from cluster.agents.workspace.folders import delete_folders
+from swoosh.hashing import compute_hex_digest
 
 FOLDER = "_caches"
 """The folder beside the workspaces in which caches are stored. No agent can have this name."""
@@ -35,7 +35,7 @@ class CheckCaches:
     async def move_in(self) -> None:
         """Move the caches into the workspace, and delete stored caches that are no longer configured."""
         if stale := [each for each in self._folder.glob("*") if each not in self._configured]:
-            await delete(*stale)
+            await delete_folders(*stale)
         for path in self._paths:
             if _is_real_folder(self._storage_path(path)) and self._is_usable_path(path):
                 with suppress(OSError):  # the check then runs without it
@@ -54,7 +54,7 @@ class CheckCaches:
                     (self._workspace / path).rename(self._storage_path(path))
 
     def _storage_path(self, path: PurePosixPath) -> Path:
-        return self._folder / digest_hex("folder", os.fsencode(path))[:16]
+        return self._folder / compute_hex_digest("folder", os.fsencode(path))[:16]
 
     def _is_usable_path(self, path: PurePosixPath) -> bool:
         if path.is_absolute() or "\0" in str(path) or {"..", ".git"} & {part.lower() for part in path.parts}:

@@ -19,10 +19,10 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.process import OutputFile, run_command
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 _LINES, _CHARS = 30, 3_000
 _SANDBOX_FILE, _SECONDS_FILE = "check-sandbox", "check-seconds"
@@ -31,7 +31,7 @@ _NOT_FOUND = 127
 
 
 async def run_check(
-    workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None
+    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None
 ) -> CheckResult:
     """Create a workspace, call ``on_start``, and run the setup command and then the check for at most ``seconds``.
 
@@ -50,9 +50,9 @@ async def run_check(
 
 
 async def _run_check_once(
-    workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart
+    workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float, on_start: OnStart
 ) -> CheckResult:
-    await workspaces.remove_strays()
+    await workspaces.remove_stray_files()
     workspace = await workspaces.open_clean("check", commit, rules, setup=False)
     try:
         if on_start:
@@ -69,7 +69,7 @@ async def _run_check_once(
 
 
 async def run_commands(
-    workspaces: Workspaces,
+    workspaces: WorkspaceFactory,
     workspace: GitWorkspace,
     setup: str,
     command: str,
@@ -93,7 +93,7 @@ async def run_commands(
         output = OutputFile(running_output_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
         outputs[output.path] = script
         if failure is CheckStatus.SETUP_FAILED:
-            ended = await workspace.set_up(script, output)
+            ended = await workspace.run_setup_script(script, output)
         else:
             prepared = workspace.command(("sh", "-c", script))
             ended = await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)
@@ -112,7 +112,7 @@ async def list_rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
         listed = await workspace.git("diff", *options, workspace.base, "--")
     except RepositoryError:  # a check may do anything to its own repository
         return ()
-    return tuple(map(legible, listed.split("\0")[:-1]))
+    return tuple(map(replace_unprintable, listed.split("\0")[:-1]))
 
 
 def store_sandbox_mode(home: Home, mode: SandboxMode) -> None:

@@ -24,9 +24,9 @@ from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy import text
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
-from cluster.agents.workspace.snapshot import differences
+from cluster.agents.workspace.snapshot import diff_tree_entries
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import RunOutcome, TaskRules
 
@@ -36,7 +36,7 @@ _INDEX_SETTINGS = {"core.splitIndex": "false", "core.sparseCheckout": "false", "
 class GitEvidenceChecker:
     """Implements ``EvidenceChecker`` with git and real processes. Each command may take at most ``seconds``."""
 
-    def __init__(self, workspaces: Workspaces, seconds: float) -> None:
+    def __init__(self, workspaces: WorkspaceFactory, seconds: float) -> None:
         self._default_workspaces, self._seconds = workspaces, seconds
         self._home, self._clock = workspaces.home, workspaces.clock
         self._git = Git(self._home.git_folder)
@@ -44,7 +44,7 @@ class GitEvidenceChecker:
     async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         """Return the files in which the change from ``base`` to ``commit`` conflicts with the current target."""
         workspaces = self._choose_workspaces()
-        if (tip := await GitRepository(workspaces).base(rules)) == base:
+        if (tip := await GitRepository(workspaces).find_start_commit(rules)) == base:
             return ()
         if rules.delivery and await find_dependencies_commit(Branches(self._home.git_folder), base, tip):
             return ()  # it builds on unmerged work that the target lacks; its pull request will show any conflict
@@ -62,7 +62,7 @@ class GitEvidenceChecker:
             git = self._git.with_variables(
                 GIT_INDEX_FILE=str(folder / "index"), **author_variables(MERGER_NAME, **_INDEX_SETTINGS)
             )
-            changed = await differences(git, base, commit)
+            changed = await diff_tree_entries(git, base, commit)
             versions = {path: FileVersion(*changed[path][0].split()) for path in files.restored if path in changed}
             for path, content in files.texts.items():
                 versions[path] = FileVersion("100644", await git("hash-object", "-w", "--stdin", send=content))
@@ -75,13 +75,13 @@ class GitEvidenceChecker:
         workspaces, lock = self._choose_workspaces(), CheckLock(self._home, self._clock, self._seconds)
         async with lock.exclusive() if alone else lock.shared():
             began = self._clock.monotonic()
-            await workspaces.remove_strays()
+            await workspaces.remove_stray_files()
             try:
                 workspace = await workspaces.open_clean("evidence", commit, rules)
             except SetupInterrupted:
                 raise
             except SetupFailed as error:
-                result = RunResult(RunOutcome.BUILD_FAILED, output=text.clean(str(error)))
+                result = RunResult(RunOutcome.BUILD_FAILED, output=text.sanitize_text(str(error)))
             else:
                 try:
                     result = await self._run_in_workspace(workspace, command, with_report=with_report)
@@ -98,17 +98,17 @@ class GitEvidenceChecker:
         output = process.OutputFile(running_output_file(self._home, workspace.folder.name))
         try:
             ended = await process.run_command(command, output=output, seconds=self._seconds, clock=self._clock)
-            output_text = reporting.make_paths_relative(text.as_shown(output.raw_tail(process.END_BYTES)))
+            output_text = reporting.make_paths_relative(text.strip_terminal_effects(output.raw_tail(process.END_BYTES)))
             report = reporting.collect(output_text, is_whole=output.path.stat().st_size <= process.END_BYTES)
         finally:
             output.path.unlink(missing_ok=True)
         rewritten = await list_rewritten_files(workspace) if ended.succeeded else ()
         return replace(make_run_result(script, ended, report, output_text), rewritten=rewritten, starts=1)
 
-    def _choose_workspaces(self) -> Workspaces:
+    def _choose_workspaces(self) -> WorkspaceFactory:
         mode = choose_check_sandbox(self._home, self._default_workspaces.sandbox)
         return (
             self._default_workspaces
             if mode is self._default_workspaces.sandbox
-            else Workspaces(self._home, self._clock, mode)
+            else WorkspaceFactory(self._home, self._clock, mode)
         )

@@ -17,7 +17,7 @@ from cluster.agents.evidence.policy.reports import find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import text
-from cluster.agents.policy.ecosystems.settings import Inseparable
+from cluster.agents.policy.ecosystems.settings import InseparableSettings
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _CACHED_TREES_MAX = 64
@@ -127,7 +127,7 @@ class Examiner:
                 results[RunKind.OLD_SETTINGS] = await self._run_and_confirm_failure(
                     work, diff.combine_with_old_settings()
                 )
-            except Inseparable:
+            except InseparableSettings:
                 results[RunKind.OLD_SETTINGS] = NOT_RUN
         return results
 
@@ -205,9 +205,9 @@ class Examiner:
             commit = files if isinstance(files, str) else await checker.combine(work.base, work.commit, files)
             return await checker.run(commit, rules, command or rules.check, alone=alone, with_report=with_report)
         except (RepositoryError, OSError) as error:
-            return RunResult(RunOutcome.UNKNOWN, output=text.head(str(error)))
+            return RunResult(RunOutcome.UNKNOWN, output=text.sanitize_head(str(error)))
 
 
 def _make_failure(what: str, result: RunResult) -> ExaminationFailure:
-    names = text.named_files((*result.tests.failed, *result.tests.broken), 3)
-    return ExaminationFailure(text.clean(f"{what}{f' ({names})' if names else ''}. {result.output}"))
+    names = text.format_path_list((*result.tests.failed, *result.tests.broken), 3)
+    return ExaminationFailure(text.sanitize_text(f"{what}{f' ({names})' if names else ''}. {result.output}"))

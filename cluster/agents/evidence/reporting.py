@@ -16,26 +16,26 @@ from pathlib import Path
 
 from cluster.agents.evidence.policy import reports
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
-from cluster.agents.policy.ecosystems.files import ecosystems_in
-from cluster.agents.policy.ecosystems.model import Runner
+from cluster.agents.policy.ecosystems.files import detect_ecosystems
+from cluster.agents.policy.ecosystems.model import KnownTestRunner
 
 BYTES_MAX = 16 << 20
 """The limit for all reports of one run together. It is enough for about 100,000 tests of pytest."""
 _NODE_HOOK = "node_reports.cjs"
 _Reader = Callable[[str], RunnerReport | NoReport]
 _FILE_READERS: Mapping[str, _Reader] = {".xml": reports.read_junit, ".json": reports.read_jest}
-_OUTPUT_READERS: Mapping[Runner, _Reader] = {
-    Runner.NODE: reports.read_node,
-    Runner.CARGO: reports.read_cargo,
-    Runner.GO: reports.read_go,
-    Runner.CTEST: reports.read_ctest,
+_OUTPUT_READERS: Mapping[KnownTestRunner, _Reader] = {
+    KnownTestRunner.NODE: reports.read_node,
+    KnownTestRunner.CARGO: reports.read_cargo,
+    KnownTestRunner.GO: reports.read_go,
+    KnownTestRunner.CTEST: reports.read_ctest,
 }
 
 
-def detect_runners(paths: Collection[str], command: str) -> set[Runner]:
+def detect_runners(paths: Collection[str], command: str) -> set[KnownTestRunner]:
     """Return the test runners that a command may start in a repository with these files."""
-    named = {each for each in Runner if each in command.replace("/", " ").split()}
-    return named | {runner for each in ecosystems_in(paths) for runner in each.language.runners}
+    named = {each for each in KnownTestRunner if each in command.replace("/", " ").split()}
+    return named | {runner for each in detect_ecosystems(paths) for runner in each.language.runners}
 
 
 class ReportCollector:
@@ -44,7 +44,7 @@ class ReportCollector:
     The runners write their reports to ``folder``, which must be empty.
     """
 
-    def __init__(self, runners: Collection[Runner], top: Path, folder: Path) -> None:
+    def __init__(self, runners: Collection[KnownTestRunner], top: Path, folder: Path) -> None:
         self._runners, self._top, self._folder = runners, top, folder
 
     def prepare_environment(self, environment: Mapping[str, str]) -> dict[str, str]:
@@ -54,15 +54,15 @@ class ReportCollector:
         def add(name: str, option: str, separator: str = " ") -> None:
             variables[name] = separator.join(filter(None, (variables.get(name), option)))
 
-        if Runner.PYTEST in self._runners:
+        if KnownTestRunner.PYTEST in self._runners:
             add("PYTEST_ADDOPTS", shlex.quote(f"--junitxml={self._folder}/pytest.xml"))
             for section in ("testenv", "env_run_base", "tool.tox.env_run_base"):
                 add("TOX_OVERRIDE", f"{section}.pass_env+=PYTEST_ADDOPTS", ";")
-        if {Runner.JEST, Runner.VITEST, Runner.MOCHA}.intersection(self._runners):
+        if {KnownTestRunner.JEST, KnownTestRunner.VITEST, KnownTestRunner.MOCHA}.intersection(self._runners):
             hook = self._folder / _NODE_HOOK
             hook.write_bytes(files("cluster.agents.evidence").joinpath(_NODE_HOOK).read_bytes())
             add("NODE_OPTIONS", f"--require {json.dumps(str(hook), ensure_ascii=False)}")
-        if Runner.GO in self._runners:
+        if KnownTestRunner.GO in self._runners:
             add("GOFLAGS", "-v")
         return variables
 

@@ -22,10 +22,10 @@ from cluster.agents.following.policy.work import (
 )
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.policy.changelogs.merge import is_changelog
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.merging.target import TARGET, Target
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.target_branch.keeper import is_behind_reset
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Following, MergeQueue, TaskState
 
 
@@ -44,7 +44,9 @@ class ReplayResult(NamedTuple):
 class BranchComparer:
     """Compares the target with the user's branch, at the commits in ``target`` and for one snapshot of the board."""
 
-    def __init__(self, repository: MergeRepository, board: Seen, queue: MergeQueue, target: Target) -> None:
+    def __init__(
+        self, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue, target: TargetBranchState
+    ) -> None:
         self._repository, self._tasks, self._queue, self._target = repository, board.tasks, queue, target
         self._following = queue.following or Following()
         self._recorded = queue.commit if queue.branch == target.branch else target.tip
@@ -85,7 +87,7 @@ class BranchComparer:
 
     async def _read_histories(self, recorded: str) -> BranchHistories:
         repository, tip, base = self._repository, self._target.tip, self._target.base_tip
-        moved: list[Commit] = []
+        moved: list[HistoryCommit] = []
         if tip != recorded and await is_behind_reset(repository, self._queue, tip):
             tip = recorded
         elif tip != recorded and not await repository.contains(tip, recorded):
@@ -111,13 +113,13 @@ class BranchComparer:
         """
         repository, target, followed = self._repository, self._target, self._following.commit
         dropped = set[str]()
-        if target.branch == TARGET:  # people commit directly to a target that they have named themselves
+        if target.branch == DEFAULT_TARGET_BRANCH:  # people commit directly to a target that they have named themselves
             dropped = await repository.former_commits(target.rules.base) - set(self._queue.foreign)
         if followed not in ("", target.base_tip) and await repository.fetch_if_missing(followed):
             dropped |= {each.id for each in await self._list_commits_only_in(followed, target.base_tip)}
         return dropped
 
-    async def _list_commits_only_in(self, tip: str, other: str) -> list[Commit]:
+    async def _list_commits_only_in(self, tip: str, other: str) -> list[HistoryCommit]:
         return [] if tip == other else await self._repository.history(tip, without=[other], first_parent=False)
 
     async def _run_search(self, search: TakenWorkSearch) -> TakenWorkMatches:

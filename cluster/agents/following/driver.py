@@ -20,22 +20,22 @@ from cluster.agents.merging.log import MergerLog, QueueSnapshot, RecordOutcome
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import TARGET, Target
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.target_branch.keeper import CommitsRejected, TargetKeeper, rebuilt_branch
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import MergeWarning
 
-NOT_FOLLOWED_WARNINGS = (Problem.COMMITS_LEFT_OUT, Problem.BASE_REWRITTEN, Problem.WORK_IN_DOUBT)
+NOT_FOLLOWED_WARNINGS = (MergerProblem.COMMITS_LEFT_OUT, MergerProblem.BASE_REWRITTEN, MergerProblem.WORK_IN_DOUBT)
 """The warnings that say why the target does not follow the user's branch. At most one of them is active."""
-FOLLOWING_WARNINGS = (*NOT_FOLLOWED_WARNINGS, Problem.BASE_MISSING)
+FOLLOWING_WARNINGS = (*NOT_FOLLOWED_WARNINGS, MergerProblem.BASE_MISSING)
 """These warnings apply only while the target follows the user's branch."""
 
 
 class _BranchState(NamedTuple):
     """The inputs of a comparison: both branches, the target's recorded commit, and the version of ``Following``."""
 
-    target: Target
+    target: TargetBranchState
     recorded: str
     version: int
 
@@ -67,7 +67,7 @@ class FollowingDriver:
         self._stuck: tuple[_BranchState, MergeWarning] | None = None
         self._compared: tuple[_BranchState, BranchComparison] | None = None
 
-    async def follow(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def follow(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         """Take the next step to make the target follow the user's branch. The target must be at its recorded commit."""
         await self._warn_if_missing(target)
         if not target.base_tip or target.rules.base == target.branch or await self._is_up_to_date(snapshot, target):
@@ -77,7 +77,7 @@ class FollowingDriver:
             return PassOutcome.NOTHING
         return await self._try_step(snapshot, target)
 
-    async def follow_rewrite(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def follow_rewrite(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         """Rebuild a target that has lost its recorded commit, if restoring that would bring removed history back."""
         if not target.base_tip or not (await self._compare(snapshot, target)).is_outdated:
             return PassOutcome.NOTHING
@@ -89,18 +89,18 @@ class FollowingDriver:
         self._notes.add_delay(self._stuck[1], quietly=True)
         return PassOutcome.BLOCKED
 
-    async def _warn_if_missing(self, target: Target) -> None:
+    async def _warn_if_missing(self, target: TargetBranchState) -> None:
         if target.base_tip or not (base := target.rules.base):
-            self._warnings.clear(Problem.BASE_MISSING)
+            self._warnings.clear(MergerProblem.BASE_MISSING)
             return
         default_branch = shlex.quote(await self._repository.default_branch() or "BRANCH")
         message = (
             f"there is no branch {base} any more, so agents get no new commits of yours; "
             f"name the new one: `swoosh up --base {default_branch}`"
         )
-        self._warnings.warn(MergeWarning(Problem.BASE_MISSING, message), about=(base, default_branch))
+        self._warnings.warn(MergeWarning(MergerProblem.BASE_MISSING, message), about=(base, default_branch))
 
-    async def _is_up_to_date(self, snapshot: QueueSnapshot, target: Target) -> bool:
+    async def _is_up_to_date(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
         """Return whether the target was up to date at the last comparison, and has only gained commits since."""
         last, now = self._up_to_date, _branch_state(snapshot, target)
         if last is None or not last.differs_only_in_tip(now):
@@ -110,7 +110,7 @@ class FollowingDriver:
         self._up_to_date = now
         return True
 
-    def _should_skip_retry(self, snapshot: QueueSnapshot, target: Target) -> bool:
+    def _should_skip_retry(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
         """Return whether to skip a step that has failed before.
 
         The step is retried after the target has moved, but not while submissions are waiting for a check.
@@ -120,25 +120,25 @@ class FollowingDriver:
             return False
         return bool(snapshot.waiting) or self._stuck[0] == now
 
-    def _replace_warning(self, target: Target, warning: MergeWarning | None) -> None:
+    def _replace_warning(self, target: TargetBranchState, warning: MergeWarning | None) -> None:
         for code in NOT_FOLLOWED_WARNINGS:
             if warning and warning.code == code:
-                about = warning.text if code is Problem.WORK_IN_DOUBT else None
+                about = warning.text if code is MergerProblem.WORK_IN_DOUBT else None
                 self._warnings.warn(warning, about=(target.rules.check_hash, about))
             else:
                 self._warnings.clear(code)
 
-    def _make_comparer(self, snapshot: QueueSnapshot, target: Target) -> BranchComparer:
+    def _make_comparer(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparer:
         return BranchComparer(self._repository, snapshot.board, snapshot.queue, target)
 
-    async def _compare(self, snapshot: QueueSnapshot, target: Target) -> BranchComparison:
+    async def _compare(self, snapshot: QueueSnapshot, target: TargetBranchState) -> BranchComparison:
         if self._compared is None or self._compared[0] != _branch_state(snapshot, target):
             self._compared = _branch_state(snapshot, target), await self._make_comparer(snapshot, target).compare()
         return self._compared[1]
 
     # --- the steps ----------------------------------------------------------------------------------------------------
 
-    async def _try_step(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def _try_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         self._stuck = self._up_to_date = None
         try:
             return await self._take_step(snapshot, target)
@@ -147,11 +147,11 @@ class FollowingDriver:
             self._replace_warning(target, error.warning)
             return PassOutcome.NOTHING
 
-    async def _take_step(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def _take_step(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         comparison = await self._compare(snapshot, target)
         if await self._log.record_work_locations(snapshot, taken=comparison.located):
             return PassOutcome.CHANGED
-        is_shared = self._repository.is_remote or target.branch != TARGET
+        is_shared = self._repository.is_remote or target.branch != DEFAULT_TARGET_BRANCH
         step = decision.decide_following_step(
             comparison, is_shared=is_shared, is_requested=snapshot.following.requested
         )
@@ -188,20 +188,22 @@ class FollowingDriver:
                 await self._rebuild(snapshot, target, comparison, await self._replay(snapshot, target, work))
         return PassOutcome.CHANGED
 
-    async def _replay(self, snapshot: QueueSnapshot, target: Target, work: Sequence[TargetChange]) -> ReplayResult:
+    async def _replay(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, work: Sequence[TargetChange]
+    ) -> ReplayResult:
         replay = await self._make_comparer(snapshot, target).replay(work)
         if replay.conflicts:
             is_outdated = (await self._compare(snapshot, target)).is_outdated
             raise _CannotFollow(texts.work_in_doubt_warning(target, replay.conflicts, is_outdated=is_outdated))
         return replay
 
-    async def _ensure_checked(self, snapshot: QueueSnapshot, target: Target, merged: TrialMerge) -> bool:
+    async def _ensure_checked(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> bool:
         try:
             return await self._keeper.ensure_checked(snapshot, target, merged)
         except CommitsRejected as error:
             raise _CannotFollow(texts.failing_commits_warning(target, str(error))) from None
 
-    async def _merge_base_branch(self, snapshot: QueueSnapshot, target: Target, merged: TrialMerge) -> None:
+    async def _merge_base_branch(self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge) -> None:
         if await self._ensure_checked(snapshot, target, merged):
             message = f"Merge {target.rules.base} into {target.branch}\n"
             commit = await self._repository.commit(merged.tree, [target.tip, target.base_tip], message)
@@ -210,7 +212,7 @@ class FollowingDriver:
     # --- rebuilding ---------------------------------------------------------------------------------------------------
 
     async def _rebuild(
-        self, snapshot: QueueSnapshot, target: Target, comparison: BranchComparison, replay: ReplayResult
+        self, snapshot: QueueSnapshot, target: TargetBranchState, comparison: BranchComparison, replay: ReplayResult
     ) -> None:
         """Build, check and record the new target. ``TargetKeeper`` then moves the branch, even after a crash."""
         repository, rebased = self._repository, [each for each, _ in replay.applied]
@@ -227,7 +229,7 @@ class FollowingDriver:
             raise _CannotFollow(texts.failing_rebuild_warning(target, rebased, str(error))) from None
         new = RebuiltTarget(target.base_tip)
         if rebased:
-            check = snapshot.check_results(replay.result.tree).of(replay.result.tree)[-1]
+            check = snapshot.check_results(replay.result.tree).list_tree_checks(replay.result.tree)[-1]
             new = await write_rebuilt_target(repository, self._messages, snapshot, new.tip, replay.applied, check)
         if await self._keeper.read(target.rules) != target or not await self._log.is_snapshot_current(snapshot):
             return
@@ -247,7 +249,11 @@ class FollowingDriver:
                 pass
 
     async def _report_rebuild(
-        self, snapshot: QueueSnapshot, target: Target, comparison: BranchComparison, rebased: Sequence[TargetChange]
+        self,
+        snapshot: QueueSnapshot,
+        target: TargetBranchState,
+        comparison: BranchComparison,
+        rebased: Sequence[TargetChange],
     ) -> None:
         """Tell the user which work was rebased, and which refs still hold commits that they have removed.
 
@@ -263,5 +269,5 @@ class FollowingDriver:
             self._warnings.warn_of_event(texts.old_history_warning(target, [f"the reflog of {target.branch}", *refs]))
 
 
-def _branch_state(snapshot: QueueSnapshot, target: Target) -> _BranchState:
+def _branch_state(snapshot: QueueSnapshot, target: TargetBranchState) -> _BranchState:
     return _BranchState(target, snapshot.queue.commit, snapshot.following.version)

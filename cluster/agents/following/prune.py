@@ -20,7 +20,7 @@ from cluster.agents.git.old_history import (
 )
 from cluster.agents.home import Home
 from cluster.agents.merging.interfaces import MergeRepository
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskState
 
 
@@ -44,7 +44,9 @@ class OldHistory:
         return [*self.refs, *remote, *(f"the reflog of {each}" for each in self.reflogs)]
 
 
-async def find_old_history(home: Home, repository: MergeRepository, board: Seen, queue: MergeQueue) -> OldHistory:
+async def find_old_history(
+    home: Home, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue
+) -> OldHistory:
     """Find the refs and reflogs that hold commits which were left behind when the target was rebuilt.
 
     Raises:

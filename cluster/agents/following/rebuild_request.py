@@ -12,10 +12,10 @@ from cluster.agents.following.comparison import BranchComparer
 from cluster.agents.following.policy import texts
 from cluster.agents.following.policy.work import TargetChange
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.policy.merging.problems import full_text
-from cluster.agents.policy.merging.target import TARGET, Target
-from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.text import listed, one_line
+from cluster.agents.policy.merging.problems import format_full_warning
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.steps import is_refused_by
 from swoosh import limits
 from swoosh.client import Accepted, Board
@@ -27,7 +27,7 @@ _TRIES = 5
 class RebuildRequestResult(NamedTuple):
     """The work for which a rebuild request has recorded an answer, and the work that is still ``in_doubt``."""
 
-    target: Target
+    target: TargetBranchState
     answered: Sequence[TargetChange]
     in_doubt: Sequence[TargetChange]
 
@@ -43,7 +43,7 @@ async def request_rebuild(
     """
     target, untaken, in_doubt = await _read_untaken_work(board, repository)
     if choice is None and in_doubt:
-        raise ValueError(full_text(texts.work_in_doubt_warning(target, in_doubt)))
+        raise ValueError(format_full_warning(texts.work_in_doubt_warning(target, in_doubt)))
     chosen = _select_work(choice, names, untaken, in_doubt) if choice else []
     if choice is RebuildChoice.REDO:
         await _check_not_removed(board, chosen)
@@ -53,27 +53,27 @@ async def request_rebuild(
     return RebuildRequestResult(target, chosen, (await _read_untaken_work(board, repository))[2] if chosen else [])
 
 
-async def read_target(repository: MergeRepository, rules: TaskRules) -> Target:
+async def read_target(repository: MergeRepository, rules: TaskRules) -> TargetBranchState:
     """Read the newest commits of the target and of the base branch.
 
     Raises:
         ValueError: one of the branches is missing.
     """
-    branch = rules.target or TARGET
+    branch = rules.target or DEFAULT_TARGET_BRANCH
     tips = await repository.tips(branch, *filter(None, [rules.base]))
     if missing := [name or "for agents to begin on" for name in (branch, rules.base) if name not in tips]:
         raise ValueError(
             f"{repository.location} has no branch {missing[0]}; run `swoosh up` in the project's repository"
         )
-    return Target(branch, tips[branch], tips[rules.base], rules)
+    return TargetBranchState(branch, tips[branch], tips[rules.base], rules)
 
 
 async def _read_untaken_work(
     board: Board, repository: MergeRepository
-) -> tuple[Target, Sequence[TargetChange], list[TargetChange]]:
+) -> tuple[TargetBranchState, Sequence[TargetChange], list[TargetChange]]:
     """Return both branches, the work that the user has not taken, and the work that needs their decision."""
     current, queue = await board.read_with_queue()
-    if current.rules.delivery or current.rules.base == (current.rules.target or TARGET):
+    if current.rules.delivery or current.rules.base == (current.rules.target or DEFAULT_TARGET_BRANCH):
         raise ValueError(f"this project's work goes straight into {current.rules.base}, so there is nothing to rebuild")
     target = await read_target(repository, current.rules)
     comparer = BranchComparer(repository, current, queue, target)
@@ -85,9 +85,9 @@ def _select_work(
     choice: RebuildChoice, names: Sequence[str], untaken: Sequence[TargetChange], in_doubt: Sequence[TargetChange]
 ) -> list[TargetChange]:
     candidates = {each.id: each for each in (*untaken, *in_doubt)}.values()
-    if unknown := [one_line(name) for name in names if name not in map(texts.work_name, candidates)]:
+    if unknown := [to_one_line(name) for name in names if name not in map(texts.work_name, candidates)]:
         hint = f"that is {texts.format_work_names(untaken)}" if untaken else "there is none"
-        raise ValueError(f"{listed(unknown)} is not among the merged work that you have not taken; {hint}")
+        raise ValueError(f"{format_name_list(unknown)} is not among the merged work that you have not taken; {hint}")
     chosen = [each for each in candidates if texts.work_name(each) in names] if names else list(in_doubt)
     if not chosen:
         raise ValueError(f"no work is in doubt; name the tasks that you mean: {texts.REBUILD_COMMAND} --{choice} TASK")
@@ -103,7 +103,8 @@ async def _check_not_removed(board: Board, work: Sequence[TargetChange]) -> None
     tasks = (await board.read()).tasks
     if removed := [each.task for each in work if each.task in tasks and tasks[each.task].removed]:
         raise ValueError(
-            f"no agent can do {listed(removed)} again, because the text was removed after the retention period. Use "
+            f"no agent can do {format_name_list(removed)} again, "
+            "because the text was removed after the retention period. Use "
             "--keep, --taken or --drop for that work, and add a new task if you still want it"
         )
 
@@ -118,4 +119,4 @@ async def _record_answers(board: Board, answers: Sequence[RebuildAnswer]) -> Non
         if isinstance(outcome, Accepted):
             return
         if not (tries_left and is_refused_by(outcome, "following_unchanged")):
-            raise ValueError(why_not(outcome))
+            raise ValueError(explain_unaccepted_step(outcome))

@@ -9,8 +9,8 @@ from email.utils import parsedate_to_datetime
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.interface import ForgeUnusable
 from cluster.runtime.clock import Clock
-from swoosh.client.retry import asked_for
-from swoosh.client.transport import Reply
+from swoosh.client.retry import parse_retry_after
+from swoosh.client.transport import HttpReply
 
 BACKOFF_SECONDS = (2.0, 60.0)
 """The first and the longest pause after failures. The pause doubles with each failure."""
@@ -49,7 +49,7 @@ class ForgeBackoff:
         self._failures = 0
 
 
-def is_throttled(reply: Reply) -> bool:
+def is_throttled(reply: HttpReply) -> bool:
     """Return whether a request was refused because of a rate limit. GitHub also uses status 403 for that."""
     if reply.status == 403:
         message = LenientJson.parse(reply.body)["message"].text.lower()
@@ -57,30 +57,30 @@ def is_throttled(reply: Reply) -> bool:
     return reply.status == 429
 
 
-def is_rate_limit_exhausted(reply: Reply) -> bool:
+def is_rate_limit_exhausted(reply: HttpReply) -> bool:
     """Return whether a response says that the rate limit allows no further request."""
     return _read_rate_limit_header(reply, "remaining") == "0"
 
 
-def read_retry_delay(reply: Reply, now_ms: int) -> float:
+def read_retry_delay(reply: HttpReply, now_ms: int) -> float:
     """Return how many seconds the forge asks to wait, at most an hour, or 0 if it names no delay.
 
     ``now_ms`` is the time by the forge's clock.
     """
     reset = _read_rate_limit_header(reply, "reset")
     if not (is_rate_limit_exhausted(reply) and reset.isdecimal()):
-        return asked_for(reply)
+        return parse_retry_after(reply)
     is_time = len(reset) >= 10  # GitHub and GitLab send a timestamp, and gateways the seconds until then
     seconds = float(reset) - (now_ms / 1000 if is_time else 0) + 1
-    return min(max(seconds, asked_for(reply)), THROTTLED_SECONDS[1])
+    return min(max(seconds, parse_retry_after(reply)), THROTTLED_SECONDS[1])
 
 
-def read_response_time_ms(reply: Reply) -> int | None:
+def read_response_time_ms(reply: HttpReply) -> int | None:
     """Return the time of a response by the forge's own clock, or None if it has no valid Date header."""
     with suppress(ValueError, OverflowError):
         return round(parsedate_to_datetime(reply.headers.get("date", "")).timestamp() * 1000)
     return None
 
 
-def _read_rate_limit_header(reply: Reply, name: str) -> str:
+def _read_rate_limit_header(reply: HttpReply, name: str) -> str:
     return reply.headers.get(f"x-ratelimit-{name}") or reply.headers.get(f"ratelimit-{name}", "")

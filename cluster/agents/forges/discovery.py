@@ -17,9 +17,9 @@ from cluster.agents.forges.tokens import ForgeToken, HostChosenBy, NoToken, Toke
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import GitRemoteUnavailable, NotPushed, RefUpdate
-from cluster.agents.policy.submissions.pushes import SECRETS_ONLY
-from cluster.agents.policy.text import one_line
-from cluster.runtime.clock import Clock, within
+from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN
+from cluster.agents.policy.text import to_one_line
+from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.state import ForgeKind
 
 LABEL = "swoosh"
@@ -175,13 +175,15 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
-        base = base or await within(clock, GIT_SECONDS, branches.default_branch())
-        if tip := await within(clock, GIT_SECONDS * 10, branches.tip(base)):
-            pushing = branches.shared.push([RefUpdate("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY, "--dry-run")
-            await within(clock, GIT_SECONDS, pushing)
+        base = base or await run_with_timeout(clock, GIT_SECONDS, branches.default_branch())
+        if tip := await run_with_timeout(clock, GIT_SECONDS * 10, branches.tip(base)):
+            pushing = branches.shared.push(
+                [RefUpdate("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY_SCAN, "--dry-run"
+            )
+            await run_with_timeout(clock, GIT_SECONDS, pushing)
             return
     except (GitError, TimeoutError) as error:
-        message = one_line(str(error))
+        message = to_one_line(str(error))
         if not isinstance(error, NotPushed):
             raise GitRemoteUnavailable(
                 f"the remote {name} does not answer ({message}); try again when it does"

@@ -11,7 +11,7 @@ import re
 from datetime import datetime
 from typing import Any
 
-from cluster.network.received_text import clean
+from cluster.network.received_text import sanitize_text
 
 GHOST = "ghost"
 """The login for an author whose account was deleted or is unknown. It never has rights."""
@@ -69,7 +69,7 @@ class LenientJson:
     @property
     def cleaned(self) -> str:
         """This string or number as text that may go into a proposal."""
-        return clean(str(self.value)) if type(self.value) in (str, int, float) else ""
+        return sanitize_text(str(self.value)) if type(self.value) in (str, int, float) else ""
 
     @property
     def members(self) -> dict[str, Any]:

@@ -40,7 +40,7 @@ from cluster.agents.forges.policy.items import (
     ReviewComment,
     ReviewKind,
 )
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.text import to_short_line
 from swoosh.state import ForgeKind
 
 API_VERSION = "2022-11-28"
@@ -239,7 +239,7 @@ class GitHubClient(GitHubStyleClient):
         if is_draft or item["draft"]:
             query, variables = _TO_DRAFT if is_draft else _TO_READY, {"id": item["node_id"].text}
             response = await self._http.write("POST", self._graphql_url, query=query, variables=variables)
-            message = short_line(" ".join(each["message"].text for each in response["errors"].objects), 300)
+            message = to_short_line(" ".join(each["message"].text for each in response["errors"].objects), 300)
             if not response["data"]["done"] and _NO_DRAFTS not in message:
                 what = "a draft" if is_draft else "ready for review"
                 raise Forbidden(

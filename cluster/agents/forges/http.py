@@ -26,9 +26,9 @@ from cluster.agents.forges.backoff import (
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, ForgeError, NotFound, TokenRefused
 from cluster.agents.forges.transport import ForgeRequest, NoResponse, SendRequest
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
-from swoosh.client.transport import Reply
+from swoosh.client.transport import HttpReply
 
 CACHE_BYTES_MAX, CACHE_ENTRIES_MAX = 32 << 20, 4_096
 PAGES_MAX = 1_000
@@ -73,14 +73,14 @@ class ResponseCache:
     """Caches the latest response with an ETag for each URL, and evicts the least recently used ones."""
 
     def __init__(self) -> None:
-        self._replies: OrderedDict[str, Reply] = OrderedDict()
+        self._replies: OrderedDict[str, HttpReply] = OrderedDict()
         self._bytes = 0
 
-    def get(self, url: str) -> Reply | None:
+    def get(self, url: str) -> HttpReply | None:
         """Return the cached response for a URL, if there is one."""
         return self._replies.get(url)
 
-    def put(self, url: str, reply: Reply) -> None:
+    def put(self, url: str, reply: HttpReply) -> None:
         """Replace the cached response for a URL. Only a successful response with an ETag is stored."""
         if (old := self._replies.pop(url, None)) is not None:
             self._bytes -= len(old.body)
@@ -170,7 +170,7 @@ class ForgeHttp:
                 return
         raise ForgeError(f"{self.name} has more than {PAGES_MAX} pages of {path}, which is more than SWOOSH reads.")
 
-    def _may_have_next_page(self, path: str, reply: Reply, on_page: int, so_far: int) -> bool:
+    def _may_have_next_page(self, path: str, reply: HttpReply, on_page: int, so_far: int) -> bool:
         """Return whether more pages may follow a page that has no link to a next one."""
         if self._dialect.links_pages:
             # an ETag covers only the body
@@ -229,7 +229,7 @@ class ForgeHttp:
             raise self._make_error(f"GET {urlsplit(self._url(path)).path}", reply)
         return LenientJson.parse(reply.body) if reply.status in (200, 304) else LenientJson()
 
-    async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> Reply:
+    async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> HttpReply:
         """Send a request, and return the response or raise ``ForgeError``. A 304 response gets the cached body."""
         url = self._url(path, query)
         reply = await self._send_with_cache(method, url, body)
@@ -267,7 +267,7 @@ class ForgeHttp:
         elif reply.status >= 400:
             raise self._make_error(f"GET {urlsplit(self._root).path}", reply)
 
-    async def _send_with_cache(self, method: str, url: str, body: object = None) -> Reply:
+    async def _send_with_cache(self, method: str, url: str, body: object = None) -> HttpReply:
         """Send a request, conditionally if its response is cached. Raise ``ForgeUnusable`` if the forge is unusable."""
         cached = self._cache.get(url) if method == "GET" else None
         headers = {"If-None-Match": cached.headers["etag"]} if cached else {}
@@ -281,14 +281,14 @@ class ForgeHttp:
         self._update_backoff(reply)
         if cached and reply.status == 304:
             self._cache.put(url, cached)
-            return Reply(304, {**cached.headers, **reply.headers}, cached.body)
+            return HttpReply(304, {**cached.headers, **reply.headers}, cached.body)
         if reply.status == 200 and reply.body.lstrip().startswith(b"<"):
             raise self._wrong_api_error()
         if method == "GET":
             self._cache.put(url, reply)
         return reply
 
-    async def _send_with_token(self, request: ForgeRequest) -> Reply:
+    async def _send_with_token(self, request: ForgeRequest) -> HttpReply:
         """Send a request with the token. If the token is refused and there is a new one, send it once more."""
         self._backoff.raise_if_paused()
         token = self._token or await self._renew_token()
@@ -309,7 +309,7 @@ class ForgeHttp:
         self._token = token
         return token
 
-    def _update_backoff(self, reply: Reply) -> None:
+    def _update_backoff(self, reply: HttpReply) -> None:
         """Start a pause if the response calls for one.
 
         Raise ``ForgeUnusable`` if the forge has not handled the request, because it is down, throttles or refuses the
@@ -353,7 +353,7 @@ class ForgeHttp:
             "Give the API's address with --forge-api, and check whether a proxy asks you to sign in."
         )
 
-    def _make_error(self, request: str, reply: Reply) -> ForgeError:
+    def _make_error(self, request: str, reply: HttpReply) -> ForgeError:
         body = LenientJson.parse(reply.body)
         parts = [body[name].value for name in ("message", "errors", "error_description", "error") if body[name]]
         message = self._sanitize(" ".join(each if isinstance(each, str) else json.dumps(each) for each in parts))
@@ -377,7 +377,7 @@ class ForgeHttp:
 
     def _sanitize(self, text: str) -> str:
         """Shorten a text from the forge for a message, and remove the token, which some forges quote."""
-        return short_line(text.replace(self._token, "[token]") if self._token else text, 300)
+        return to_short_line(text.replace(self._token, "[token]") if self._token else text, 300)
 
 
 def _item_key(item: LenientJson) -> str:

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.runtime.children import ChildProcess, Stream
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.children import ChildProcess, StdioTarget
+from cluster.runtime.clock import Clock, run_with_timeout
 
 PROGRAM_SECONDS = 20.0
 
@@ -18,8 +18,8 @@ async def read_program_output(
     """Run a command, and return its output. Return an empty string if it is missing, fails or hangs."""
     with suppress(OSError):
         async with ChildProcess(
-            arguments, folder=folder, environment=variables, stdout=Stream.PIPE
-        ).running() as process:
-            output, _ = await within(clock, PROGRAM_SECONDS, process.communicate())
+            arguments, folder=folder, environment=variables, stdout=StdioTarget.PIPE
+        ).run_during_block() as process:
+            output, _ = await run_with_timeout(clock, PROGRAM_SECONDS, process.communicate())
         return "" if process.returncode else output.decode(errors="replace").strip()
     return ""

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import cache
 from urllib.parse import urlsplit
 
-from swoosh.client.transport import Reply, heard, resolver
+from swoosh.client.transport import HttpReply, build_dns_resolver, build_http_reply
 
 REQUEST_SECONDS, CONNECT_SECONDS = 30.0, 10.0
 REPLY_BYTES_MAX = 32 << 20
@@ -40,11 +40,11 @@ class NoResponse(Exception):
     """
 
 
-SendRequest = Callable[[ForgeRequest], Awaitable[Reply]]
+SendRequest = Callable[[ForgeRequest], Awaitable[HttpReply]]
 """A function that sends a request and returns the response, whatever its status, or raises ``NoResponse``."""
 
 
-async def send(request: ForgeRequest) -> Reply:
+async def send(request: ForgeRequest) -> HttpReply:
     """Send a request over the network, and return the response, whatever its status.
 
     Raise ``NoResponse`` if no complete response arrives.
@@ -55,7 +55,7 @@ async def send(request: ForgeRequest) -> Reply:
     try:
         async with (
             aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(ssl=authorities, resolver=resolver()),
+                connector=aiohttp.TCPConnector(ssl=authorities, resolver=build_dns_resolver()),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 timeout=aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=CONNECT_SECONDS),
             ) as session,
@@ -76,7 +76,7 @@ async def send(request: ForgeRequest) -> Reply:
                     del body[: -request.tail_bytes]
                 elif len(body) > REPLY_BYTES_MAX:
                     raise NoResponse(f"has sent more than {REPLY_BYTES_MAX >> 20} MiB at once. Check --forge-api.")
-            return heard(response, bytes(body))
+            return build_http_reply(response, bytes(body))
     except (aiohttp.ClientError, OSError, ValueError) as error:
         raise NoResponse(_explain_error(error)) from None
 

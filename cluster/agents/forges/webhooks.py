@@ -10,7 +10,13 @@ from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
 from cluster.agents.forges.documents import LenientJson
-from cluster.security.webhook_seals import HexSignature, Seal, SharedToken, StandardSignature, is_signing_token
+from cluster.security.webhook_seals import (
+    HexSignatureVerifier,
+    SharedTokenVerifier,
+    StandardWebhookVerifier,
+    WebhookVerifier,
+    is_signing_token,
+)
 from swoosh.state import ForgeKind
 
 
@@ -58,7 +64,7 @@ class WebhookReader(ABC):
     address_members: ClassVar[tuple[str, ...]] = ("clone_url", "html_url", "ssh_url")
 
     @abstractmethod
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         """Return the verifier for the signature or token of a webhook with these headers."""
 
     @abstractmethod
@@ -76,8 +82,8 @@ class GitHubWebhooks(WebhookReader):
     kind, name = ForgeKind.GITHUB, "GitHub"
     event_header = "X-GitHub-Event"
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        return HexSignature(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+        return HexSignatureVerifier(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
 
     def read_event(self, body: LenientJson) -> IssueEvent:
         """Read an issue event, in which GitHub states the author's association with the repository.
@@ -99,10 +105,10 @@ class GitLabWebhooks(WebhookReader):
     event_header, issue_events = "X-Gitlab-Event", ("Issue Hook", "Confidential Issue Hook")
     address_members = ("git_http_url", "web_url", "git_ssh_url")
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         if is_signing_token(secret):
-            return StandardSignature(secret, headers)
-        return SharedToken(secret, headers, "X-Gitlab-Token")
+            return StandardWebhookVerifier(secret, headers)
+        return SharedTokenVerifier(secret, headers, "X-Gitlab-Token")
 
     def read_event(self, body: LenientJson) -> IssueEvent:
         """Read an issue event, in which GitLab gives the author only as a number, and states no rights.
@@ -134,8 +140,8 @@ class GiteaWebhooks(WebhookReader):
     kind, name = ForgeKind.GITEA, "Gitea"
     event_header = "X-Gitea-Event"
 
-    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> Seal:
-        return HexSignature(secret, headers, "X-Gitea-Signature")
+    def make_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
+        return HexSignatureVerifier(secret, headers, "X-Gitea-Signature")
 
     def read_event(self, body: LenientJson) -> IssueEvent:
         """Read an issue event, in which Gitea states the rights of the author or sender, but not which label changed.

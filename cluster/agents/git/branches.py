@@ -19,7 +19,7 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError, git
 from cluster.agents.git.remote import ContentRefused, NotPushed, PushWithheld, RefUpdate, SharedRemote
-from cluster.agents.policy.submissions.pushes import SECRETS_ONLY, Scan
+from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN, PushScanOptions
 
 RECORDED_TARGET_REF = "refs/swoosh/target"
 """The ref that points to the target's recorded commit. Its reflog keeps earlier ones until git expires them."""
@@ -100,7 +100,7 @@ class Branches:
             return await git(self.repository, "branch", "--show-current")
         return (await self.shared.default_ref() or "").removeprefix(_HEADS)
 
-    async def move(self, branch: str, commit: str, old: str, scan: Scan = SECRETS_ONLY) -> bool:
+    async def move(self, branch: str, commit: str, old: str, scan: PushScanOptions = SECRETS_ONLY_SCAN) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Return whether it moved.
 
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
@@ -187,7 +187,13 @@ class Branches:
     # --- the work on a task -------------------------------------------------------------------------------------------
 
     async def publish_task_work(
-        self, task: str, commit: str, scan: Scan = SECRETS_ONLY, *, snapshot: str | None = None, rework: bool = False
+        self,
+        task: str,
+        commit: str,
+        scan: PushScanOptions = SECRETS_ONLY_SCAN,
+        *,
+        snapshot: str | None = None,
+        rework: bool = False,
     ) -> str:
         """Put the work of a task's owner on the task's branch, or on its ``rework`` branch. Return the branch.
 
@@ -203,7 +209,7 @@ class Branches:
             await self.publish_on_kept_branch(task, old)
         return own if await self.move(own, commit, old, scan) else await self.publish_on_kept_branch(task, commit, scan)
 
-    async def publish_on_kept_branch(self, task: str, commit: str, scan: Scan = SECRETS_ONLY) -> str:
+    async def publish_on_kept_branch(self, task: str, commit: str, scan: PushScanOptions = SECRETS_ONLY_SCAN) -> str:
         """Put a commit on its own branch ``swoosh/kept/TASK/COMMIT``, and return the name of that branch."""
         branch = kept_branch(task, commit)
         if not await self.tip(branch):
@@ -213,7 +219,7 @@ class Branches:
     async def keep_submission(self, task: str, commit: str) -> None:
         """Push a submission to a ref of the remote for which no CI runs. If that is refused, use a kept branch."""
         try:
-            await self.shared.push([RefUpdate(f"refs/swoosh/submissions/{task}", commit)], SECRETS_ONLY, "--force")
+            await self.shared.push([RefUpdate(f"refs/swoosh/submissions/{task}", commit)], SECRETS_ONLY_SCAN, "--force")
         except NotPushed:
             await self.publish_on_kept_branch(task, commit)
 

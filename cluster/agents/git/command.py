@@ -18,7 +18,7 @@ from typing import IO
 from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
-from cluster.runtime.clock import SystemClock, within
+from cluster.runtime.clock import SystemClock, run_with_timeout
 
 NON_INTERACTIVE_VARIABLES = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
 """These variables keep git from prompting. Its messages are in English, and hooks can print any character."""
@@ -272,9 +272,9 @@ async def _start_and_wait(stdout: IO[bytes], git: Git, arguments: tuple[str, ...
             group=ProcessGroup.INHERITED if git.keeps_terminal else ProcessGroup.OWN_SESSION,
         )
         # SIGTERM lets git and its hooks clean up, so that nothing changes after this block.
-        async with child.running(StopMethod.TERMINATE_GROUP) as process:
+        async with child.run_during_block(StopMethod.TERMINATE_GROUP) as process:
             try:
-                code = await within(clock, seconds, process.wait())
+                code = await run_with_timeout(clock, seconds, process.wait())
             except TimeoutError:
                 output = _read_text(stderr)[-_MESSAGE_CHARS_MAX:]
                 message = f"git {_command_name(arguments)} was stopped after {seconds:g} s; {output}"

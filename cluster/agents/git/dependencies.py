@@ -9,12 +9,16 @@ from cluster.agents.git.command import MERGER_NAME, Git, author_variables, tempo
 from cluster.agents.git.merge import ChangelogResolution, merge_changelogs, stage_files
 from cluster.agents.git.plain_merge import merge_trees
 from cluster.agents.interfaces import UnusableDependencies
-from cluster.agents.policy.tasks.unmerged_dependencies import START_TRAILER, Delivered, start_message
-from cluster.agents.policy.text import named_files
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    DEPENDENCIES_TRAILER_KEY,
+    DeliveredWork,
+    format_start_commit_message,
+)
+from cluster.agents.policy.text import format_path_list
 from swoosh.state import TaskRules
 
 
-async def commit_dependencies(branches: Branches, base: str, work: Sequence[Delivered]) -> str:
+async def commit_dependencies(branches: Branches, base: str, work: Sequence[DeliveredWork]) -> str:
     """Apply the unmerged ``work`` to ``base`` as one commit, and return it. Return ``base`` if it has all the work.
 
     Raises:
@@ -33,10 +37,14 @@ async def commit_dependencies(branches: Branches, base: str, work: Sequence[Deli
             or await branches.merge_base(base, each.head)
         )
         tree = await _apply_dependency(git, tree, before, each)
-    return base if tree == unchanged else await git("commit-tree", tree, "-p", base, send=start_message(work))
+    return (
+        base
+        if tree == unchanged
+        else await git("commit-tree", tree, "-p", base, send=format_start_commit_message(work))
+    )
 
 
-async def _apply_dependency(git: Git, tree: str, before: str, work: Delivered) -> str:
+async def _apply_dependency(git: Git, tree: str, before: str, work: DeliveredWork) -> str:
     sides = [await git("commit-tree", x, "-p", before, "-m", "Side") for x in (tree, f"{work.head}^{{tree}}")]
     if (merged := await merge_trees(git, *sides)) is None:
         raise UnusableDependencies(f"this machine needs git 2.38 to begin on the unmerged work on {work.task}")
@@ -45,7 +53,7 @@ async def _apply_dependency(git: Git, tree: str, before: str, work: Delivered) -
     if conflicts := sorted(unmerged.keys() - resolved.keys()):
         raise UnusableDependencies(
             f"the unmerged work on {work.task} conflicts with the base branch or with another dependency in "
-            f"{named_files(conflicts)}"
+            f"{format_path_list(conflicts)}"
         )
     if not resolved:
         return tree
@@ -58,7 +66,7 @@ async def _apply_dependency(git: Git, tree: str, before: str, work: Delivered) -
 
 async def find_dependencies_commit(branches: Branches, work: str, base: str) -> str | None:
     """Return the commit made by ``commit_dependencies`` on which ``work`` began, or None unless there is just one."""
-    arguments = ("rev-list", "--basic-regexp", f"--grep=^{START_TRAILER}: ", work, f"^{base}", "--")
+    arguments = ("rev-list", "--basic-regexp", f"--grep=^{DEPENDENCIES_TRAILER_KEY}: ", work, f"^{base}", "--")
     commits = (await branches.git(*arguments)).split()
     return commits[0] if len(commits) == 1 else None
 

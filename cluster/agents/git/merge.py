@@ -11,7 +11,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError, join_nul_terminated
-from cluster.agents.policy.changelogs.entries import apply_entries
+from cluster.agents.policy.changelogs.entries import apply_changelog_entries
 from cluster.agents.policy.changelogs.merge import is_changelog, merge_changelog
 
 BASE, OURS, THEIRS = "1", "2", "3"
@@ -136,7 +136,7 @@ def _merge_changelog_versions(content: Mapping[str, bytes], how: ChangelogResolu
         or (OURS not in content and how is ChangelogResolution.APPLY)
     ):
         return merged
-    return apply_entries(*versions)
+    return apply_changelog_entries(*versions)
 
 
 async def stage_files(git: Git, files: Mapping[str, FileVersion]) -> None:

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.policy.submissions import gate_rules, pushes
-from cluster.agents.policy.submissions.gate_rules import Secret
-from cluster.agents.policy.text import SHORT
+from cluster.agents.policy.submissions.gate_rules import SuspectedSecret
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.runtime.clock import SystemClock
 
 FILE_BYTES_MAX = 100 << 20
@@ -35,7 +35,7 @@ class _GitObject(NamedTuple):
 class Leak(NamedTuple):
     """A likely secret in the file ``path``, or else in the message of the commit ``object``."""
 
-    secret: Secret
+    secret: SuspectedSecret
     path: str | None
     object: str
 
@@ -53,8 +53,10 @@ class PushFindings:
     @property
     def reasons(self) -> tuple[str, ...]:
         """The findings as sentences for the user. They do not contain the secrets."""
-        places = ((x.path or f"the message of commit {x.object[:SHORT]}", x.secret.rule) for x in self.leaks)
-        return pushes.reasons_to_withhold(places, (path for path, _ in self.ci_files))
+        places = (
+            (x.path or f"the message of commit {x.object[:SHORT_COMMIT_DIGITS]}", x.secret.rule) for x in self.leaks
+        )
+        return pushes.format_withholding_reasons(places, (path for path, _ in self.ci_files))
 
     def without(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> PushFindings:
         """Return these findings without the given secrets and CI files."""

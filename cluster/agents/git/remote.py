@@ -13,7 +13,13 @@ from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.git import outgoing
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteUnavailable
-from cluster.agents.policy.submissions.pushes import SECRETS_ONLY, Failure, Scan, failure_in, remotes_words
+from cluster.agents.policy.submissions.pushes import (
+    SECRETS_ONLY_SCAN,
+    PushScanOptions,
+    RemoteFailureCause,
+    classify_remote_failure,
+    extract_remote_message,
+)
 
 _OUR_BRANCHES = "refs/heads/swoosh/*"
 _REMEMBERED_TIPS_MAX = 200
@@ -93,7 +99,9 @@ class SharedRemote:
             "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--refmap=", self._name, *names
         )
 
-    async def push(self, updates: Sequence[RefUpdate], scan: Scan = SECRETS_ONLY, *options: str) -> None:
+    async def push(
+        self, updates: Sequence[RefUpdate], scan: PushScanOptions = SECRETS_ONLY_SCAN, *options: str
+    ) -> None:
         """Scan the commits that the remote lacks, and push them. ``options`` are passed to `git push`."""
         await self.scan_updates(updates, scan)
         leases = [f"--force-with-lease={each.ref}:{each.old}" for each in updates if each.old is not None]
@@ -106,7 +114,7 @@ class SharedRemote:
             "push", "--quiet", "--no-verify", *options, *leases, "--", self._name, *refspecs
         )
 
-    async def scan_updates(self, updates: Sequence[RefUpdate], scan: Scan) -> None:
+    async def scan_updates(self, updates: Sequence[RefUpdate], scan: PushScanOptions) -> None:
         """Raise ``PushWithheld`` if these updates would publish a likely secret, or a change to a protected CI file.
 
         Content that the remote already has does not count, since mergers make new commits from work that an operator
@@ -153,11 +161,11 @@ class SharedRemote:
             return await self._git(*arguments, send=send)
         except GitError as error:
             message = CREDENTIALS.remove_tokens(str(error))
-        match failure_in(message):
-            case Failure.AWAY:
+        match classify_remote_failure(message):
+            case RemoteFailureCause.AWAY:
                 raise GitRemoteUnavailable(message)
-            case Failure.ACCESS:
-                raise AccessRefused(message, remotes_words(message))
-            case Failure.CONTENT:
-                reason = f"the remote refuses to take this work, and says:\n{remotes_words(message)}"
+            case RemoteFailureCause.ACCESS:
+                raise AccessRefused(message, extract_remote_message(message))
+            case RemoteFailureCause.CONTENT:
+                reason = f"the remote refuses to take this work, and says:\n{extract_remote_message(message)}"
                 raise ContentRefused(reason, reason)

@@ -1,8 +1,8 @@
 """Compares the issues of a repository with the board, at the start and then periodically.
 
-A pass reads the board and asks the forge which issues have changed. Then it takes the steps that
-policy/decision.py finds, and writes what policy/status_comment.py finds. What is kept between passes only
-saves requests: an issue is read again before anything is done about it.
+A pass reads the board and asks the forge which issues have changed. Then it takes the steps that policy/decision.py
+finds, and makes the writes that policy/status_comment.py finds. The cache between passes only saves requests, since an
+issue is read again before anything is done about it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import assert_never
 
-from cluster.agents.actions.base import AtForge
+from cluster.agents.actions.base import ForgeOrigin
 from cluster.agents.actions.relaying import relay_steering
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
@@ -23,43 +23,52 @@ from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.forges.policy.polling import SECONDS_MIN, WriteAllowance, poll_seconds
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.issues.policy import decision, status_comment
-from cluster.agents.issues.policy.decision import AddTask, EditTask, Steer, Step
-from cluster.agents.issues.policy.issue_tasks import id_in_project, issue_task_id
+from cluster.agents.issues.policy.decision import AddTask, EditTask, IssueStep, SteerTask
+from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
 from cluster.agents.issues.policy.issue_view import IssueView
-from cluster.agents.issues.policy.status_comment import CloseIssue, PostComment, Refusal, ShowStatus, Write
+from cluster.agents.issues.policy.status_comment import (
+    CloseIssue,
+    IssueWrite,
+    PostComment,
+    RefusedIssueStep,
+    WriteStatusComment,
+)
 from cluster.agents.issues.reader import IssueReader
-from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.tasks.dropping import all_waiting_for, drop_warning
-from cluster.agents.policy.text import listed, short_line
-from cluster.network.repositories import place
-from cluster.runtime.clock import Bell, Clock
-from cluster.runtime.together import until_one_ends
+from cluster.agents.policy.notices import NoticeKind, UserNotice
+from cluster.agents.policy.tasks.dropping import format_drop_warning, list_all_waiting_dependents
+from cluster.agents.policy.text import format_name_list, to_short_line
+from cluster.network.repositories import normalize_repository_address
+from cluster.runtime.clock import Clock, WakeupSignal
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError, Invalid, Outcome, Refused, Unavailable, Unknown
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.outcome import Code
 from swoosh.state import BoardTask, TaskState
 
-EDIT_SECONDS = 10.0
-"""The least time between two writes of one status comment."""
-WRITING_SECONDS = 10.0
-"""After so long a pass leaves the remaining writes to the next, so that news does not wait for them."""
+STATUS_EDIT_INTERVAL_SECONDS = 10.0
+"""At least this much time passes between two writes of one status comment."""
+WRITE_SECONDS_PER_PASS = 10.0
+"""After this long, a pass leaves the remaining writes to the next pass, so that new changes do not wait for them."""
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
-_NO_NEWS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT", "TASK_STEERED")
-"""Steps after which polling need not speed up. The helper that takes a TASK_STEERED updates the status itself."""
-_ABOUT_ONE_STEP = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
-"""Any other refusal, such as that of a paused project, holds for all steps and only for a while."""
-_NUMBER = re.compile(r"issue-(\d{1,10})\b")
-"""The start of the id of an issue's task."""
+_IGNORED_TRANSITIONS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT", "TASK_STEERED")
+"""Polling need not speed up after these steps. The helper that takes a TASK_STEERED updates the status itself."""
+_STEP_SPECIFIC_REFUSAL_CODES = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
+"""These refusals concern only one step.
+
+Any other, such as that of a paused project, applies to all steps and is temporary.
+"""
+_ISSUE_TASK_ID_PATTERN = re.compile(r"issue-(\d{1,10})\b")
+"""Matches the start of the id of an issue's task, and captures the issue's number."""
 
 
-class _ClaimedByAnother(Exception):
-    """Another helper posts the issue's next comment, and what comes after it."""
+class _CommentClaimedByOtherHelper(Exception):
+    """Signals that another helper posts the issue's next comment, and makes the writes after it."""
 
 
 @dataclass(slots=True)
-class _Failure:
-    """What has gone wrong with one issue, and when it is tried again."""
+class _IssueFailure:
+    """Records the forge's error with one issue, and when the issue is tried again."""
 
     error: ForgeError
     seconds: float
@@ -67,17 +76,18 @@ class _Failure:
 
 
 @dataclass(slots=True)
-class _Followed:
-    """What is cached about one issue.
+class _TrackedIssue:
+    """Caches the data about one issue.
 
     Attributes:
-        view: None if the issue is gone, or has not been read yet.
-        is_outdated: the issue must be read before ``view`` is used.
-        settled_for: the task and the rules for which nothing was due.
-        refusals: the steps that are not sent again.
-        shown: the last status that this helper has written, with the task's ``since_ms``. It is not written again, or
-            two helpers that word it differently would take turns for ever.
-        failures: by the method that has failed, so that a comment which cannot be written holds up no step.
+        view: It is None if the issue is gone, or has not been read yet.
+        is_outdated: The issue must be read before ``view`` is used.
+        settled_for: Holds the task and the rules for which nothing was due.
+        refusals: Lists the steps that are not sent again.
+        shown: Holds the last status that this helper has written, with the task's ``since_ms``. It is not written
+            again, or two helpers that word it differently would take turns for ever.
+        failures: They are keyed by the method that has failed, so that a comment which cannot be written holds up no
+            step.
     """
 
     number: int
@@ -87,20 +97,20 @@ class _Followed:
     is_outdated: bool = True
     read_in_pass: int = 0
     settled_for: object = None
-    refusals: list[Refusal] = field(default_factory=list)
+    refusals: list[RefusedIssueStep] = field(default_factory=list)
     shown: tuple[str, int] | None = None
     next_edit_at: float = 0.0
-    failures: dict[str, _Failure] = field(default_factory=dict)
+    failures: dict[str, _IssueFailure] = field(default_factory=dict)
 
 
 class IssueSync:
-    """Keeps the board and the issues of one repository in step. Any number of them may run at the same time.
+    """Keeps the board and the issues of one repository in sync. Any number of instances may run at the same time.
 
     Args:
-        board: its key needs the role proposer:execution.
-        say: is told of each trouble once, and of its end.
-        is_on_base_branch: says whether the base branch has the change of a task's open pull request.
-        label: releases an issue as a task.
+        board: Its key needs the role proposer:execution.
+        say: Receives one message for each problem, and one when it ends.
+        is_on_base_branch: Says whether the base branch has the change of a task's open pull request.
+        label: This label turns an issue into a task.
     """
 
     def __init__(
@@ -117,61 +127,61 @@ class IssueSync:
         self._is_on_base_branch = is_on_base_branch
         self._reader = IssueReader(forge, clock, label)
         self._claims = CommentClaims(board, forge.kind.value, clock)
-        self._followed: dict[int, _Followed] = {}
+        self._followed: dict[int, _TrackedIssue] = {}
         self._own_place: str | None = None
         self._other_authors: set[str] = set()
         self._passes, self._allowance = 0, WriteAllowance()
         self._trouble: Exception | None = None
         self._news_at = self._paused_until = clock.monotonic()
-        self._bell, self._is_idle = Bell(), asyncio.Event()
+        self._bell, self._is_idle = WakeupSignal(), asyncio.Event()
         self._is_idle.set()
 
     async def run(self) -> None:
-        """Follow the issues until this is cancelled."""
-        await until_one_ends(self._listen(), self._poll())
+        """Keep the board in sync with the issues until this is cancelled."""
+        await run_until_first_ends(self._watch_board_changes(), self._poll_forge())
 
     async def catch_up(self) -> None:
         """Make one pass now, also while ``run`` runs. It updates even a status that was written a moment ago."""
-        await self._pass(is_urgent=True)
+        await self._run_sync_pass(is_urgent=True)
 
-    def notices(self) -> list[Notice]:
-        """Why all issues, or single ones, are not followed now."""
+    def list_notices(self) -> list[UserNotice]:
+        """Return the notices that say why all issues, or single ones, are not being synced now."""
         if self._trouble:
-            return [Notice(NoticeKind.ISSUES, f"issues are not followed for now: {self._trouble}")]
+            return [UserNotice(NoticeKind.ISSUES, f"issues are not followed for now: {self._trouble}")]
         errors = {each.number: failure.error for each in self._followed.values() for failure in each.failures.values()}
         if not errors:
             return []
-        which = listed([str(number) for number in errors])
-        return [Notice(NoticeKind.ISSUES, f"these issues are left out for now: {which}. {errors[min(errors)]}")]
+        which = format_name_list([str(number) for number in errors])
+        return [UserNotice(NoticeKind.ISSUES, f"these issues are left out for now: {which}. {errors[min(errors)]}")]
 
     # --- when ---------------------------------------------------------------------------------------------------------
 
-    async def _listen(self) -> None:
+    async def _watch_board_changes(self) -> None:
         while True:
             with suppress(ClientError):  # the next pass meets the same trouble, and says it
-                async for _ in self._board.changes(*_NO_NEWS):
+                async for _ in self._board.changes(*_IGNORED_TRANSITIONS):
                     self._news_at = self._clock.monotonic()
-                    self._bell.ring()
+                    self._bell.wake()
             await self._clock.sleep(RETRY_SECONDS_MIN)
 
-    async def _poll(self) -> None:
+    async def _poll_forge(self) -> None:
         while True:
-            await self._pass(is_urgent=False)
+            await self._run_sync_pass(is_urgent=False)
             ended = self._clock.monotonic()
             await self._clock.sleep(max(SECONDS_MIN, self._paused_until - ended))
             if (rest := ended + poll_seconds(ended - self._news_at) - self._clock.monotonic()) > 0:
-                await self._bell.rest(self._clock, rest)
+                await self._bell.wait_for_wakeup(self._clock, rest)
 
-    async def _pass(self, *, is_urgent: bool) -> None:
+    async def _run_sync_pass(self, *, is_urgent: bool) -> None:
         while not self._is_idle.is_set():
             await self._is_idle.wait()
         self._is_idle.clear()
         self._passes += 1
         try:
-            due = await self._look()
+            due = await self._find_due_issues()
             for each in due:
-                await self._by_itself(each, self._take_steps)
-            await self._write_all(due, is_urgent=is_urgent)
+                await self._run_with_issue_backoff(each, self._take_due_steps)
+            await self._write_due_updates(due, is_urgent=is_urgent)
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
                 self._paused_until = self._clock.monotonic() + error.wait_seconds
@@ -185,30 +195,35 @@ class IssueSync:
         finally:
             self._is_idle.set()
 
-    async def _by_itself(self, issue: _Followed, work: Callable[[_Followed], Awaitable[None]]) -> None:
-        """Work on one issue. If the forge fails only with that, say so once and try it again later."""
+    async def _run_with_issue_backoff(
+        self, issue: _TrackedIssue, work: Callable[[_TrackedIssue], Awaitable[None]]
+    ) -> None:
+        """Work on one issue. If the forge fails only for that issue, report it once and try again later."""
         before = issue.failures.get(work.__name__)
         if before and self._clock.monotonic() < before.until:
             return
         try:
             await work(issue)
-        except _ClaimedByAnother:
+        except _CommentClaimedByOtherHelper:
             if before:  # nothing shows that the trouble is over
                 before.until = self._clock.monotonic() + before.seconds
         except ForgeError as error:
-            if not before and self._is_worth_saying(error):
+            if not before and self._should_report_error(error):
                 self._say(f"issue {issue.number} is left out for now: {error}")
             seconds = min(2 * before.seconds, RETRY_SECONDS_MAX) if before else RETRY_SECONDS_MIN
-            issue.failures[work.__name__] = _Failure(error, seconds, self._clock.monotonic() + seconds)
+            issue.failures[work.__name__] = _IssueFailure(error, seconds, self._clock.monotonic() + seconds)
             if isinstance(error, ForgeUnusable):  # this issue may be the cause, so the next pass goes on without it
                 raise
         else:
             issue.failures.pop(work.__name__, None)
-            if before and self._is_worth_saying(before.error):
+            if before and self._should_report_error(before.error):
                 self._say(f"issue {issue.number} is followed again")
 
-    def _is_worth_saying(self, error: ForgeError) -> bool:
-        """Whether an error with one issue needs a message. A missing right is said for only one issue at a time."""
+    def _should_report_error(self, error: ForgeError) -> bool:
+        """Return whether an error with one issue needs a message.
+
+        A missing permission is reported for only one issue at a time.
+        """
         if not isinstance(error, Forbidden):
             return not isinstance(error, ForgeUnusable)
         failures = (failure for each in self._followed.values() for failure in each.failures.values())
@@ -216,54 +231,58 @@ class IssueSync:
 
     # --- what has changed ---------------------------------------------------------------------------------------------
 
-    async def _look(self) -> list[_Followed]:
-        """The issues for which something may be due. Those whose tasks may have to be dropped come first."""
+    async def _find_due_issues(self) -> list[_TrackedIssue]:
+        """Return the issues for which something may be due. Those whose tasks may have to be dropped come first."""
         board = await self._board.read()
         if self._own_place is None:
             project = await self._board.client.state(self._board.project, projection=["Meta"])
-            self._own_place = place(project.projection["Meta"]["Repository"]) if project else ""
-        await self._reader.repository()
-        unfinished = [each.number for each in self._followed.values() if _is_unfinished(board, each.name)]
-        for number, is_labelled in (await self._reader.changes(unfinished)).items():
-            if is_labelled or number in self._followed or self._name(number) in board.tasks:
-                issue = self._follow(number)
+            self._own_place = normalize_repository_address(project.projection["Meta"]["Repository"]) if project else ""
+        await self._reader.load_repository()
+        unfinished = [each.number for each in self._followed.values() if _is_task_unfinished(board, each.name)]
+        for number, is_labelled in (await self._reader.poll_changed_issues(unfinished)).items():
+            if is_labelled or number in self._followed or self._derive_task_id(number) in board.tasks:
+                issue = self._track_issue(number)
                 issue.is_outdated = True
                 for failure in issue.failures.values():
                     failure.until = self._clock.monotonic()
         for name, task in board.tasks.items():
-            found = _NUMBER.match(name) if task.source and _needs_following(task) else None
-            if found and int(found[1]) not in self._followed and self._name(int(found[1])) == name:
-                self._follow(int(found[1]))
-        due = [each for each in self._followed.values() if each.is_outdated or each.settled_for != _facts(board, each)]
-        return sorted(due, key=lambda each: (self._reader.is_listed(each.number), each.number))
+            found = _ISSUE_TASK_ID_PATTERN.match(name) if task.source and _needs_tracking_at_start(task) else None
+            if found and int(found[1]) not in self._followed and self._derive_task_id(int(found[1])) == name:
+                self._track_issue(int(found[1]))
+        due = [
+            each
+            for each in self._followed.values()
+            if each.is_outdated or each.settled_for != _extract_board_inputs(board, each)
+        ]
+        return sorted(due, key=lambda each: (self._reader.was_open_and_labelled(each.number), each.number))
 
-    def _name(self, number: int) -> str:
-        return id_in_project(issue_task_id(number), self._own_place or "", self._reader.places)
+    def _derive_task_id(self, number: int) -> str:
+        return qualify_issue_task_id(derive_issue_task_id(number), self._own_place or "", self._reader.places)
 
-    def _follow(self, number: int) -> _Followed:
+    def _track_issue(self, number: int) -> _TrackedIssue:
         if number not in self._followed:
-            self._followed[number] = _Followed(number, self._name(number))
+            self._followed[number] = _TrackedIssue(number, self._derive_task_id(number))
         return self._followed[number]
 
-    async def _read(self, issue: _Followed, board: Seen) -> None:
-        """Read an issue, unless this pass has done that."""
+    async def _refresh_issue(self, issue: _TrackedIssue, board: BoardSnapshot) -> None:
+        """Read an issue, unless this pass has already read it."""
         if issue.read_in_pass == self._passes and not issue.is_outdated:
             return
         task = board.tasks.get(issue.name)
-        view = await self._reader.view(issue.number, task)
+        view = await self._reader.read_issue_view(issue.number, task)
         issue.is_pull_merged = bool(
-            task and decision.depends_on_merge(view, task) and await self._is_merged(issue.name, task)
+            task and decision.needs_merge_status(view, task) and await self._is_work_merged(issue.name, task)
         )
-        if view and view.has_news_since(issue.view):
+        if view and view.has_activity_since(issue.view):
             self._news_at = self._clock.monotonic()
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
 
-    async def _is_merged(self, name: str, task: BoardTask) -> bool:
-        """Whether the task's pull request is merged, or its change has reached the base branch in another way.
+    async def _is_work_merged(self, name: str, task: BoardTask) -> bool:
+        """Return whether the task's pull request is merged, or its change has reached the base branch in another way.
 
         A bot that pushes a squash closes the issue with that commit's message, and never merges the pull request.
         """
-        if await self._reader.is_merged(task):
+        if await self._reader.is_pull_request_merged(task):
             return True
         try:
             return await self._is_on_base_branch(name, task)
@@ -272,34 +291,39 @@ class IssueSync:
 
     # --- steps on the board -------------------------------------------------------------------------------------------
 
-    async def _take_steps(self, issue: _Followed) -> None:
+    async def _take_due_steps(self, issue: _TrackedIssue) -> None:
         board = await self._board.read()
-        if issue.is_outdated or _next_step(issue, board):
-            await self._read(issue, board)
-        while step := _next_step(issue, board):
-            board = await self._take(issue, step, board)
+        if issue.is_outdated or _find_next_step(issue, board):
+            await self._refresh_issue(issue, board)
+        while step := _find_next_step(issue, board):
+            board = await self._take_step(issue, step, board)
 
-    async def _take(self, issue: _Followed, step: Step, board: Seen) -> Seen:
-        """Take a step, and return the board after it. One that has left the task as it was is not sent again.
+    async def _take_step(self, issue: _TrackedIssue, step: IssueStep, board: BoardSnapshot) -> BoardSnapshot:
+        """Take a step, and return the board after it. A step that has left the task unchanged is not sent again.
 
         Raises:
-            Unavailable: the cluster takes no steps now, or the outcome is unknown. The next pass sees what is left.
+            Unavailable: The cluster accepts no steps now, or the outcome is unknown. The next pass sees which steps are
+                left.
         """
-        outcome = await self._propose(issue.name, step, board.tasks.get(issue.name))
+        outcome = await self._propose_step(issue.name, step, board.tasks.get(issue.name))
         after = await self._board.read()
         if isinstance(outcome, Unknown):
             raise Unavailable(outcome.reason)
-        if isinstance(outcome, Refused) and not outcome.findings and outcome.code not in _ABOUT_ONE_STEP:
+        if isinstance(outcome, Refused) and not outcome.findings and outcome.code not in _STEP_SPECIFIC_REFUSAL_CODES:
             raise Unavailable(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
         if after.tasks.get(issue.name) == board.tasks.get(issue.name):
-            others = [each for each in issue.refusals if isinstance(step, Steer) or isinstance(each.step, Steer)]
-            issue.refusals = [*others, Refusal(step, _why_refused(step, outcome))]
+            others = [
+                each for each in issue.refusals if isinstance(step, SteerTask) or isinstance(each.step, SteerTask)
+            ]
+            issue.refusals = [*others, RefusedIssueStep(step, _explain_step_refusal(step, outcome))]
             self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
-        elif after.tasks[issue.name].state == TaskState.DROPPED and (rest := all_waiting_for(issue.name, board.tasks)):
-            self._say(f"{issue.name} is dropped. {drop_warning(issue.name, rest)}")
+        elif after.tasks[issue.name].state == TaskState.DROPPED and (
+            rest := list_all_waiting_dependents(issue.name, board.tasks)
+        ):
+            self._say(f"{issue.name} is dropped. {format_drop_warning(issue.name, rest)}")
         return after
 
-    async def _propose(self, name: str, step: Step, task: BoardTask | None) -> Outcome:
+    async def _propose_step(self, name: str, step: IssueStep, task: BoardTask | None) -> Outcome:
         try:
             match step:
                 case AddTask(title, text, source, outside):
@@ -307,10 +331,10 @@ class IssueSync:
                     return await self._board.add([new])
                 case EditTask(title, text, outside):
                     return await self._board.edit(name, title, text, outside=outside)
-                case Steer(action, events, by, text):
+                case SteerTask(action, events, by, text):
                     who = format_forge_user(self._forge.kind, by) if by else self._forge.kind.value
                     assert task, "only an issue that is a task is steered"
-                    return await relay_steering(self._board, AtForge(who, events, task), name, action, text)
+                    return await relay_steering(self._board, ForgeOrigin(who, events, task), name, action, text)
                 case _:
                     assert_never(step)
         except Invalid as error:
@@ -318,39 +342,44 @@ class IssueSync:
 
     # --- writes at the forge ------------------------------------------------------------------------------------------
 
-    async def _write_all(self, due: list[_Followed], *, is_urgent: bool) -> None:
-        """Write as much as the allowance permits: first questions, last the status of tasks that merely wait."""
-        board, until = await self._board.read(), self._clock.monotonic() + WRITING_SECONDS
-        for each in sorted(due, key=lambda each: _urgency(board.tasks.get(each.name))):
-            each.next_edit_at = 0.0 if is_urgent else each.next_edit_at
-            if each.is_outdated or _next_step(each, board):
-                continue
-            if any(_writes(each, board)):
-                if (is_urgent or self._clock.monotonic() < until) and self._may_write(each, board):
-                    await self._by_itself(each, self._write)
-            elif step := decision.last_step(each.view, board.tasks.get(each.name)):
-                board = await self._take(each, step, board)
-            else:
-                each.settled_for, each.failures = _facts(board, each), {}
+    async def _write_due_updates(self, due: list[_TrackedIssue], *, is_urgent: bool) -> None:
+        """Make as many writes at the forge as the allowance permits.
 
-    def _may_write(self, issue: _Followed, board: Seen) -> bool:
-        """Whether a write is due and allowed. A status that changes again soon waits, and nothing else does."""
+        Questions come first, and the status of tasks that merely wait comes last.
+        """
+        board, until = await self._board.read(), self._clock.monotonic() + WRITE_SECONDS_PER_PASS
+        for each in sorted(due, key=lambda each: _rank_write_urgency(board.tasks.get(each.name))):
+            each.next_edit_at = 0.0 if is_urgent else each.next_edit_at
+            if each.is_outdated or _find_next_step(each, board):
+                continue
+            if any(_list_due_writes(each, board)):
+                if (is_urgent or self._clock.monotonic() < until) and self._may_write_now(each, board):
+                    await self._run_with_issue_backoff(each, self._write_issue_updates)
+            elif step := decision.decide_final_step(each.view, board.tasks.get(each.name)):
+                board = await self._take_step(each, step, board)
+            else:
+                each.settled_for, each.failures = _extract_board_inputs(board, each), {}
+
+    def _may_write_now(self, issue: _TrackedIssue, board: BoardSnapshot) -> bool:
+        """Return whether a write is due and allowed. Only an edit of a recently written status has to wait."""
         now = self._clock.monotonic()
         if now < self._allowance.next_at:
             return False
-        return now >= issue.next_edit_at or any(not isinstance(each, ShowStatus) for each in _writes(issue, board))
+        return now >= issue.next_edit_at or any(
+            not isinstance(each, WriteStatusComment) for each in _list_due_writes(issue, board)
+        )
 
-    async def _write(self, issue: _Followed) -> None:
+    async def _write_issue_updates(self, issue: _TrackedIssue) -> None:
         board = await self._board.read()
         issue.is_outdated = True  # another helper may have written since this pass began
-        await self._read(issue, board)
-        if _next_step(issue, board):
+        await self._refresh_issue(issue, board)
+        if _find_next_step(issue, board):
             return
         task = board.tasks.get(issue.name)
-        for write in list(_writes(issue, board)):
-            marker = status_comment.new_comment(write)
+        for write in list(_list_due_writes(issue, board)):
+            marker = status_comment.get_new_comment_marker(write)
             if task and marker and not await self._claims.claim(issue.name, task, marker):
-                raise _ClaimedByAnother
+                raise _CommentClaimedByOtherHelper
             now = self._clock.monotonic()
             self._allowance, issue.is_outdated = self._allowance.after_write(now), True
             match write:
@@ -358,75 +387,89 @@ class IssueSync:
                     await self._forge.comment_on_issue(issue.number, text)
                 case CloseIssue():
                     await self._forge.close_issue(issue.number)
-                case ShowStatus(text, comment):
+                case WriteStatusComment(text, comment):
                     if comment is None:
                         await self._forge.comment_on_issue(issue.number, text)
                     else:
-                        await self._edit(issue.number, comment, text)
-                    issue.shown, issue.next_edit_at = _shown(write, task), now + EDIT_SECONDS
+                        await self._edit_status_comment(issue.number, comment, text)
+                    issue.shown, issue.next_edit_at = (
+                        _build_shown_status_key(write, task),
+                        now + STATUS_EDIT_INTERVAL_SECONDS,
+                    )
 
-    async def _edit(self, number: int, comment: ForgeComment, text: str) -> None:
-        """GitLab lets only its author edit a comment. That of a colleague's helper is then left to that helper."""
+    async def _edit_status_comment(self, number: int, comment: ForgeComment, text: str) -> None:
+        """Edit a status comment.
+
+        GitLab lets only the author edit a comment, so leave that of a colleague's helper to that helper.
+        """
         try:
             await self._forge.edit_issue_comment(number, comment.id, text)
         except Forbidden:
-            if comment.by == (await self._reader.repository()).user:
+            if comment.by == (await self._reader.load_repository()).user:
                 raise
             if comment.by not in self._other_authors:
                 self._other_authors.add(comment.by)
                 self._say(
-                    f"only a helper with the token of {short_line(comment.by)} can update that user's status comments. "
+                    f"only a helper with the token of {to_short_line(comment.by)} can "
+                    "update that user's status comments. "
                     "If none runs any more, delete them, and new ones are posted"
                 )
 
 
-def _due_steps(issue: _Followed, board: Seen) -> Iterator[Step]:
-    return decision.steps(issue.view, board.tasks.get(issue.name), board.rules, is_pull_merged=issue.is_pull_merged)
+def _list_due_steps(issue: _TrackedIssue, board: BoardSnapshot) -> Iterator[IssueStep]:
+    return decision.decide_issue_steps(
+        issue.view, board.tasks.get(issue.name), board.rules, is_pull_merged=issue.is_pull_merged
+    )
 
 
-def _next_step(issue: _Followed, board: Seen) -> Step | None:
+def _find_next_step(issue: _TrackedIssue, board: BoardSnapshot) -> IssueStep | None:
     refused = [each.step for each in issue.refusals]
-    return next((step for step in _due_steps(issue, board) if step not in refused), None)
+    return next((step for step in _list_due_steps(issue, board) if step not in refused), None)
 
 
-def _writes(issue: _Followed, board: Seen) -> Iterator[Write]:
+def _list_due_writes(issue: _TrackedIssue, board: BoardSnapshot) -> Iterator[IssueWrite]:
     if issue.view is None:
         return
-    due, task = list(_due_steps(issue, board)), board.tasks.get(issue.name)
+    due, task = list(_list_due_steps(issue, board)), board.tasks.get(issue.name)
     refusals = [each for each in issue.refusals if each.step in due]
-    for write in status_comment.writes(issue.view, issue.name, board, refusals):
-        if not isinstance(write, ShowStatus) or _shown(write, task) != issue.shown:
+    for write in status_comment.decide_issue_writes(issue.view, issue.name, board, refusals):
+        if not isinstance(write, WriteStatusComment) or _build_shown_status_key(write, task) != issue.shown:
             yield write
 
 
-def _shown(write: ShowStatus, task: BoardTask | None) -> tuple[str, int]:
+def _build_shown_status_key(write: WriteStatusComment, task: BoardTask | None) -> tuple[str, int]:
     return write.text, task.since_ms if task else 0
 
 
-def _facts(board: Seen, issue: _Followed) -> object:
-    """All that the board contributes to what is due for an issue."""
+def _extract_board_inputs(board: BoardSnapshot, issue: _TrackedIssue) -> object:
+    """Return all the values of the board on which an issue's due steps and writes depend."""
     task = board.tasks.get(issue.name)
     return task, board.rules, board.totals.finished if task and (task.after or task.wait) else None
 
 
-def _urgency(task: BoardTask | None) -> tuple[bool, bool]:
-    is_question = task is not None and decision.question_marker(task) is not None
+def _rank_write_urgency(task: BoardTask | None) -> tuple[bool, bool]:
+    is_question = task is not None and decision.get_question_marker(task) is not None
     return not is_question, task is not None and task.state == TaskState.OPEN
 
 
-def _is_unfinished(board: Seen, name: str) -> bool:
+def _is_task_unfinished(board: BoardSnapshot, name: str) -> bool:
     return name in board.tasks and not board.tasks[name].is_finished
 
 
-def _needs_following(task: BoardTask) -> bool:
-    """Whether a task's issue is read at the start. That of an old task, which no helper has ever followed, is not."""
-    return not task.is_finished or (bool(task.handled) and not decision.is_followed_to_end(task))
+def _needs_tracking_at_start(task: BoardTask) -> bool:
+    """Return whether a task's issue is read at the start.
+
+    The issue of an old task that no helper has ever tracked is not.
+    """
+    return not task.is_finished or (bool(task.handled) and not decision.is_issue_sync_finished(task))
 
 
-def _why_refused(step: Step, outcome: Accepted | Refused) -> str:
-    """Why the cluster refuses a step, in words for a public comment: without a secret or its place."""
+def _explain_step_refusal(step: IssueStep, outcome: Accepted | Refused) -> str:
+    """Explain why the cluster refuses a step, in words for a public comment. Reveal neither a secret nor its
+    location.
+    """
     if isinstance(outcome, Accepted):
         return "it does not show on the board as it was sent"
     if outcome.findings:
         return f"it seems to contain a secret ({', '.join(sorted({each['rule'] for each in outcome.findings}))})"
-    return decision.why_too_long(step) or short_line("; ".join(outcome.reasons), 300)
+    return decision.explain_text_too_long(step) or to_short_line("; ".join(outcome.reasons), 300)

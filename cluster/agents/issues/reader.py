@@ -1,4 +1,6 @@
-"""Reads the issues of a repository with as few requests as it can. At rest, a poll costs one."""
+"""Reads the issues of a repository with as few requests as possible. While nothing changes, a poll costs one
+request.
+"""
 
 from __future__ import annotations
 
@@ -7,23 +9,23 @@ from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, NotFound
 from cluster.agents.forges.policy.items import ForgeEvent, ForgeIssue, ForgeRepository
-from cluster.agents.issues.policy.issue_tasks import unmerged_pull
+from cluster.agents.issues.policy.issue_tasks import get_unmerged_pull_request
 from cluster.agents.issues.policy.issue_view import IssueView
-from cluster.network.received_text import clean
-from cluster.network.repositories import place
+from cluster.network.received_text import sanitize_text
+from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, PullState
 
-SWEEP_SECONDS = 600.0
-"""How often all labelled issues are listed. Nothing else shows that one was deleted or moved."""
-UNLABELLED_PER_SWEEP = 5
-"""How many tasks whose issues lack the label are looked up in each sweep, in turn."""
-CLOCK_MARGIN_MS = 15 * 60_000
-"""How far this machine's clock may be ahead of the forge's. If it is further ahead, only sweeps notice changes."""
+FULL_SCAN_INTERVAL_SECONDS = 600.0
+"""All labelled issues are listed at this interval, because nothing else shows that one was deleted or moved."""
+UNLABELLED_LOOKUPS_PER_SCAN = 5
+"""Each full scan looks up this many tasks whose issues lack the label, taking them in turn."""
+CLOCK_SKEW_MARGIN_MS = 15 * 60_000
+"""This machine's clock may be this far ahead of the forge's. If it is further ahead, only full scans notice changes."""
 
 
 class IssueReader:
-    """Tells which issues have changed, and reads single ones. Every method may raise ``ForgeError``."""
+    """Finds the issues that have changed, and reads single issues. Every method may raise ``ForgeError``."""
 
     def __init__(self, forge: Forge, clock: Clock, label: str) -> None:
         self._forge, self._clock, self._label = forge, clock, label
@@ -36,47 +38,53 @@ class IssueReader:
         """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
         self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
 
-    async def repository(self) -> ForgeRepository:
-        """The repository, which is read once."""
+    async def load_repository(self) -> ForgeRepository:
+        """Return the repository. It is read from the forge only once."""
         if self._repository is None:
             found = await self._forge.repository()
             if not found.has_issues:
                 raise ForgeError(f"{found.url} has its issues turned off; turn them on in its settings")
-            self._repository, self.places = found, [place(each) for each in found.addresses or (found.url,)]
+            self._repository, self.places = (
+                found,
+                [normalize_repository_address(each) for each in found.addresses or (found.url,)],
+            )
         return self._repository
 
-    def is_listed(self, number: int) -> bool:
-        """Whether an issue was open and had the label when it was last in a list."""
+    def was_open_and_labelled(self, number: int) -> bool:
+        """Return whether an issue was open and had the label when it last appeared in a list."""
         return number in self._listed
 
-    async def changes(self, unfinished: Sequence[int]) -> dict[int, bool]:
-        """The issues that may have changed since the last call, each with whether it is open and has the label.
+    async def poll_changed_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
+        """Return the issues that may have changed since the last call, each with whether it is open and has the label.
 
-        ``unfinished`` are the issues of unfinished tasks. The first call gives all labelled issues.
+        ``unfinished`` holds the issues of unfinished tasks. The first call returns all labelled issues.
         """
         if self._clock.monotonic() >= self._sweep_at:
-            return await self._sweep(unfinished)
+            return await self._scan_all_labelled_issues(unfinished)
         found = await self._forge.list_changed_issues(self._since_ms)
         self._since_ms = max([self._since_ms, *(each.updated_ms for each in found)])
-        return self._news(found)
+        return self._record_changed_issues(found)
 
-    async def _sweep(self, unfinished: Sequence[int]) -> dict[int, bool]:
-        """Also moves the start of the polls up, since some forges list pull requests among the changed issues."""
-        since_ms = self._clock.wall_us() // 1000 - CLOCK_MARGIN_MS
+    async def _scan_all_labelled_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
+        """List all labelled issues, and return those that may have changed.
+
+        Also advance the start time of the polls, since some forges list pull requests among the changed issues.
+        """
+        since_ms = self._clock.wall_us() // 1000 - CLOCK_SKEW_MARGIN_MS
         recent = await self._forge.list_changed_issues(self._since_ms or since_ms)
         labelled = await self._forge.list_labelled_issues(self._label)
         numbers = {each.number for each in labelled}
         unlabelled = sorted(set(unfinished) - numbers)
-        first = self._sweeps * UNLABELLED_PER_SWEEP % max(len(unlabelled), 1)
-        missing = (self._listed - numbers).union(unlabelled[first : first + UNLABELLED_PER_SWEEP])
+        first = self._sweeps * UNLABELLED_LOOKUPS_PER_SCAN % max(len(unlabelled), 1)
+        missing = (self._listed - numbers).union(unlabelled[first : first + UNLABELLED_LOOKUPS_PER_SCAN])
         self._known = {number: each for number, each in self._known.items() if number not in missing}
-        news = dict.fromkeys(missing, False) | self._news([*recent, *labelled])
+        news = dict.fromkeys(missing, False) | self._record_changed_issues([*recent, *labelled])
         self._since_ms = max([self._since_ms, since_ms, *(each.updated_ms for each in recent)])
         self._listed, self._sweeps = numbers, self._sweeps + 1
-        self._sweep_at = self._clock.monotonic() + SWEEP_SECONDS
+        self._sweep_at = self._clock.monotonic() + FULL_SCAN_INTERVAL_SECONDS
         return news
 
-    def _news(self, found: Sequence[ForgeIssue]) -> dict[int, bool]:
+    def _record_changed_issues(self, found: Sequence[ForgeIssue]) -> dict[int, bool]:
         news = {}
         for issue in found:
             if issue.number in self._known:
@@ -87,10 +95,11 @@ class IssueReader:
                 (self._listed.add if news[issue.number] else self._listed.discard)(issue.number)
         return news
 
-    async def view(self, number: int, task: BoardTask | None) -> IssueView | None:
-        """An issue with all that the policy needs to know about it. None if it was deleted or moved.
+    async def read_issue_view(self, number: int, task: BoardTask | None) -> IssueView | None:
+        """Read an issue with everything that the policy needs to know about it. Return None if it was deleted or moved.
 
-        The order matters. A text that was read before the label's event could be one that the label never released.
+        The order of the reads matters. A text that was read before the label's event could be one that the label never
+        approved.
         """
         try:
             conversation = await self._forge.read_issue_conversation(number)
@@ -102,19 +111,23 @@ class IssueReader:
         self._known[number] = conversation.events, issue
         people = {issue.author, *(each.by for each in conversation.comments)} - {""}
         view = IssueView(
-            replace(issue, title=clean(issue.title), text=clean(issue.text)),
+            replace(issue, title=sanitize_text(issue.title), text=sanitize_text(issue.text)),
             conversation,
             self._label.lower(),
-            (await self.repository()).user,
+            (await self.load_repository()).user,
             frozenset([login for login in sorted(people) if await self._forge.has_rights(login)]),
         )
-        if view.labelling and view.needs_edit_history(task):
-            return replace(view, is_unedited=not await self._forge.may_be_edited_since(issue, view.labelling.at_ms))
+        if view.trusted_label_event and view.needs_edit_history(task):
+            return replace(
+                view, is_unedited=not await self._forge.may_be_edited_since(issue, view.trusted_label_event.at_ms)
+            )
         return view
 
-    async def is_merged(self, task: BoardTask) -> bool:
-        """Whether the forge has merged the pull request whose merge the board lacks."""
-        if (record := unmerged_pull(task)) is None:
+    async def is_pull_request_merged(self, task: BoardTask) -> bool:
+        """Return whether the forge has merged the task's pull request, although the board has not recorded that
+        merge.
+        """
+        if (record := get_unmerged_pull_request(task)) is None:
             return False
         try:
             return (await self._forge.pull(record.number)).state == PullState.MERGED

@@ -10,10 +10,10 @@ import shutil
 from collections.abc import Callable
 from contextlib import closing
 
-from cluster.agents.policy.text import short_line
-from cluster.runtime.children import ChildProcess, StopMethod, Stream
+from cluster.agents.policy.text import to_short_line
+from cluster.runtime.children import ChildProcess, StdioTarget, StopMethod
 
-_TOOLS = (
+_SLEEP_INHIBITOR_COMMANDS = (
     ("systemd-inhibit", "--what=sleep:idle", "--who=SWOOSH", "--why=Agents are at work", "cat"),
     ("caffeinate", "-i", "cat"),
 )
@@ -21,20 +21,22 @@ _TOOLS = (
 
 async def keep_awake(say: Callable[[str], None]) -> None:
     """Keep the machine awake until this is cancelled. If that is not possible, say so and return."""
-    words = next((words for words in _TOOLS if shutil.which(words[0])), None)
+    words = next((words for words in _SLEEP_INHIBITOR_COMMANDS if shutil.which(words[0])), None)
     try:
-        why = await _run(words) if words else "it has neither systemd-inhibit nor caffeinate"
+        why = await _run_sleep_inhibitor(words) if words else "it has neither systemd-inhibit nor caffeinate"
     except OSError as error:
         why = str(error)
     say(f"SWOOSH cannot keep this machine awake ({why}). If it sleeps, the agents go on when it wakes.")
 
 
-async def _run(words: tuple[str, ...]) -> str:
-    """Run the tool. Returns why it has ended."""
+async def _run_sleep_inhibitor(words: tuple[str, ...]) -> str:
+    """Run the tool that prevents sleep, and return why it has ended."""
     # It needs the signal, because it may still wait for the system's answer, and not have started `cat`.
-    async with ChildProcess(words, stdin=Stream.PIPE, stderr=Stream.PIPE).running(StopMethod.TERMINATE) as process:
+    async with ChildProcess(words, stdin=StdioTarget.PIPE, stderr=StdioTarget.PIPE).run_during_block(
+        StopMethod.TERMINATE
+    ) as process:
         assert process.stdin is not None and process.stderr is not None
         with closing(process.stdin):
-            said = await process.stderr.read()
+            error_output = await process.stderr.read()
         await process.wait()
-    return f"{words[0]}: {short_line(said.decode(errors='replace')) or f'exit code {process.returncode}'}"
+    return f"{words[0]}: {to_short_line(error_output.decode(errors='replace')) or f'exit code {process.returncode}'}"

@@ -1,4 +1,6 @@
-"""The process of `swoosh up`: only one runs for a repository, it can leave its terminal, and another can stop it."""
+"""Manages the process of `swoosh up`: only one runs for a repository, it can detach from its terminal, and another
+process can stop it.
+"""
 
 from __future__ import annotations
 
@@ -14,20 +16,21 @@ from cluster.agents.home import Home
 from cluster.agents.names import try_lock, wait_for_lock
 from cluster.runtime.clock import Clock
 
-LOOK_SECONDS = 0.1
+STOP_POLL_SECONDS = 0.1
 
 
-def refuse_agents(home: Home, command: str) -> None:
-    """Raise a PermissionError in a workspace, and if an agent or a check has gone from there to the user's checkout.
+def reject_agent_callers(home: Home, command: str) -> None:
+    """Raise a PermissionError in a workspace, or if an agent or a check has changed from its workspace to the user's
+    checkout.
 
-    Other repositories are allowed, since a project's tests may run SWOOSH in ones of their own.
+    Other repositories are allowed, since a project's tests may run SWOOSH in repositories of their own.
     """
     if home.is_workspace or _is_called_from_workspace_of(home):
         raise PermissionError(f"only a person runs `swoosh {command}`; an agent or a check cannot, from its workspace")
 
 
 def _is_called_from_workspace_of(home: Home) -> bool:
-    """Whether SWOOSH_FOLDER names a workspace that borrows its objects from this repository."""
+    """Return whether SWOOSH_FOLDER names a workspace that borrows its objects from this repository."""
     if folder := os.environ.get("SWOOSH_FOLDER"):
         with suppress(OSError):
             borrowed = Path(folder, ".git", "objects", "info", "alternates").read_text().splitlines()
@@ -36,13 +39,13 @@ def _is_called_from_workspace_of(home: Home) -> bool:
 
 
 @contextmanager
-def exclusively(home: Home) -> Iterator[None]:
-    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`.
+def hold_up_lock(home: Home) -> Iterator[None]:
+    """Hold the repository's `swoosh up` lock, and store this process's id in it for `swoosh stop`.
 
-    It waits until temporary nodes have ended, and registers the repository unless that is a copy.
+    Wait until temporary nodes have ended, and register the repository unless it is a copy.
 
     Raises:
-        OSError: another `swoosh up` has it.
+        OSError: another `swoosh up` holds the lock.
     """
     lock = try_lock(home.up_lock)
     while lock is None and not home.is_up:  # somebody was only asking whether it is held
@@ -66,7 +69,7 @@ def exclusively(home: Home) -> Iterator[None]:
         os.close(lock)
 
 
-async def stop(home: Home, clock: Clock) -> None:
+async def stop_up_process(home: Home, clock: Clock) -> None:
     """Tell the running `swoosh up` of a repository to stop, and wait until it has.
 
     Raises:
@@ -81,15 +84,15 @@ async def stop(home: Home, clock: Clock) -> None:
         if home.is_up:
             raise OSError("`swoosh up` cannot be stopped from here; press Ctrl-C in its terminal") from None
     while home.is_up and home.up_lock.read_text().strip() in (pid, ""):
-        await clock.sleep(LOOK_SECONDS)
+        await clock.sleep(STOP_POLL_SECONDS)
 
 
-def fork() -> Callable[[Path], None]:
-    """Go on in a new process and session. Call this before an event loop runs.
+def fork_to_background() -> Callable[[Path], None]:
+    """Continue in a new process and session. Call this before an event loop runs.
 
-    The new process still prints to the terminal, and the old one waits there and passes on Ctrl-C. So the user sees how
-    the start goes, and gets the exit code if it fails. Returns, in the new process only, the function that gives the
-    terminal back and sends all further output to a file.
+    The new process still prints to the terminal, while the old one waits there and forwards Ctrl-C. So the user sees
+    the startup, and gets the exit code if it fails. Return, in the new process only, a function that releases the
+    terminal and sends all further output to a file.
     """
     sys.stdout.flush()
     sys.stderr.flush()

@@ -10,11 +10,11 @@ import os
 import webbrowser
 from pathlib import Path
 
-from cluster.runtime.durable import new_file
-from cluster.security.secret_files import write_private
+from cluster.runtime.durable import replace_file_atomically
+from cluster.security.secret_files import write_private_file
 
-REDIRECT_FILE = "open-page.html"
-_REDIRECT = """\
+REDIRECT_FILE_NAME = "open-page.html"
+_REDIRECT_HTML_TEMPLATE = """\
 <!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -26,11 +26,11 @@ _REDIRECT = """\
 
 
 def is_remote_shell() -> bool:
-    """Whether the user has logged in with SSH, so that their browser runs on another machine."""
+    """Return whether the user has logged in with SSH, so that their browser runs on another machine."""
     return bool(os.environ.get("SSH_CONNECTION"))
 
 
-def open_private_address(path: Path, url: str) -> bool:
+def open_private_url(path: Path, url: str) -> bool:
     """Show an address that contains a token in a browser. Returns False if there is none that can run the page.
 
     The browser reads the address from the file ``path``, which sandboxed agents must not see. A confined browser, such
@@ -41,13 +41,13 @@ def open_private_address(path: Path, url: str) -> bool:
     """
     if is_remote_shell():
         return False
-    with new_file(path) as draft:
+    with replace_file_atomically(path) as draft:
         draft.unlink(missing_ok=True)
-        write_private(draft, _REDIRECT.format(url=html.escape(url)).encode())
-    return open_public_address(path.as_uri())
+        write_private_file(draft, _REDIRECT_HTML_TEMPLATE.format(url=html.escape(url)).encode())
+    return open_public_url(path.as_uri())
 
 
-def open_public_address(url: str) -> bool:
-    """Show an address that contains no secret in a browser. Returns False if there is none that can run the page."""
+def open_public_url(url: str) -> bool:
+    """Open a URL that contains no secret in a browser. Return False if no browser can run the page."""
     os.environ.pop("TERM", None)  # with it, Python falls back to browsers for the terminal, which run no scripts
     return not is_remote_shell() and webbrowser.open(url, new=2)

@@ -1,6 +1,7 @@
-"""What `swoosh up` does with accepted work: it merges, or it delivers pull requests and follows the issues.
+"""Handles accepted work for `swoosh up`: it merges the work, or opens pull requests and syncs the issues.
 
-The merger obeys the project's rule by itself. This gives it a forge whenever the rule and a token allow that.
+The merger follows the project's delivery rule by itself. This module gives it a forge whenever the rule and a token
+allow that.
 """
 
 from __future__ import annotations
@@ -20,29 +21,29 @@ from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.policy.polling import poll_seconds
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.local import project
-from cluster.agents.local.forge_use import ForgeUse, is_of_forge_option
+from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.merger import Merger
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.policy.merging.problems import as_notice
-from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.merging.problems import convert_warning_to_notice
+from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.text import format_name_list
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Delivery, TaskRules
 
 
-class Deliverer:
+class DeliveryRunner:
     """Runs the merger, and with a forge also the issue sync."""
 
     def __init__(
         self,
         board: Board,
         repository: MergeRepository,
-        use: ForgeUse,
+        use: ForgeConnector,
         clock: Clock,
         say: Callable[[str], None],
         check_seconds: float = CHECK_SECONDS,
@@ -57,26 +58,35 @@ class Deliverer:
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
 
     @property
-    def is_held_up(self) -> bool:
-        """As ``Merger.is_following_blocked``."""
+    def is_following_blocked(self) -> bool:
+        """Return whether the merger is blocked from following the user's branch."""
         return self._merger is not None and self._merger.is_following_blocked
 
-    def notices(self) -> Iterator[Notice]:
-        """The merger's warnings that the cluster cannot record, and why the issues are not followed."""
+    def notices(self) -> Iterator[UserNotice]:
+        """Yield the merger's warnings that the cluster cannot record, and the reasons why issues are not being
+        synced.
+        """
         if self._merger:
-            yield from map(as_notice, self._merger.unrecorded_warnings())
+            yield from map(convert_warning_to_notice, self._merger.unrecorded_warnings())
         if self._issues:
-            yield from self._issues.notices()
+            yield from self._issues.list_notices()
         home = self._use.home
         should_follow = home.nodes_folder.exists() or not home.remote  # a colleague's machine needs no token
-        if should_follow and is_of_forge_option(self._rule) and (why := without_forge(self._use, self._rule)):
-            yield Notice(NoticeKind.ISSUES, why)
+        if (
+            should_follow
+            and is_set_by_forge_option(self._rule)
+            and (why := format_missing_forge_warning(self._use, self._rule))
+        ):
+            yield UserNotice(NoticeKind.ISSUES, why)
 
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
-        """Work until this is cancelled. ``rule`` is the one that the user has been told of."""
+        """Run the merger and the issue sync until cancelled.
+
+        ``rule`` is the delivery rule that the user has been told about.
+        """
         store_check_timeout(self._use.home, self._check_seconds)
         while True:
-            self._rule, forge = rule, self._forge(rule)
+            self._rule, forge = rule, self._get_forge_client(rule)
             merger = self._merger = Merger(
                 self._board,
                 self._repository,
@@ -103,36 +113,38 @@ class Deliverer:
             if compare_first and (forge or self._use.options.wanted is False):  # tasks may wait for what is over now
                 await merger.catch_up()
             self.has_compared.set()
-            changing = asyncio.ensure_future(self._next_rule(rule, forge))
-            await until_one_ends(changing, merger.run(), *([self._issues.run()] if self._issues else []))
+            changing = asyncio.ensure_future(self._wait_for_rule_change(rule, forge))
+            await run_until_first_ends(changing, merger.run(), *([self._issues.run()] if self._issues else []))
             rule, compare_first = changing.result(), False
-            if told := without_forge(self._use, rule):
-                self._say(told)
-            elif self._forge(rule):
+            if warning := format_missing_forge_warning(self._use, rule):
+                self._say(warning)
+            elif self._get_forge_client(rule):
                 self._say("This machine follows the issues and opens pull requests from now on.")
 
-    async def finish(self) -> None:
-        """Show the last state of the tasks at the forge, such as a question that an agent has just asked."""
+    async def flush_to_forge(self) -> None:
+        """Publish the final state of the tasks at the forge, such as a question that an agent has just asked."""
         if self._issues:
             await self._issues.catch_up()
 
-    def _forge(self, rule: Delivery | None) -> Forge | None:
-        return self._use.forge_for(rule) if self._use.home.remote else None
+    def _get_forge_client(self, rule: Delivery | None) -> Forge | None:
+        return self._use.get_client_for_rule(rule) if self._use.home.remote else None
 
-    async def _next_rule(self, rule: Delivery | None, forge: Forge | None) -> Delivery | None:
-        """Return the rule once it has changed, or a token has been found for it."""
+    async def _wait_for_rule_change(self, rule: Delivery | None, forge: Forge | None) -> Delivery | None:
+        """Wait until the delivery rule changes or a token is found for it, and return the current rule."""
         began = self._clock.monotonic()
         while True:
             await self._clock.sleep(poll_seconds(self._clock.monotonic() - began))
             with suppress(ClientError):
                 current = (await self._board.read()).rules.delivery or None
-                await self._use.follow(current)
-                if current != rule or self._forge(current) is not forge:
+                await self._use.connect_if_required(current)
+                if current != rule or self._get_forge_client(current) is not forge:
                     return current
 
 
-async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -> TaskRules:
-    """Record what --forge, --stack or their opposites ask for, and prepare this clone. Returns the project's rules.
+async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callable[[str], None]) -> TaskRules:
+    """Store the rule that --forge, --stack or their opposites ask for, and prepare this clone.
+
+    Return the project's rules.
 
     Raises:
         ValueError: the cluster has refused the rule.
@@ -153,24 +165,24 @@ async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -
         project.require_stored(option, await steps.set_delivery(rule))
         rule = (await board.read()).rules.delivery or None
         if rule is None:
-            say(_after_last_request(before))
-    if not is_of_forge_option(rule) and (use.options.token_file or use.options.api):
+            say(_format_forge_disabled_message(before))
+    if not is_set_by_forge_option(rule) and (use.options.token_file or use.options.api):
         say("--forge-token-file and --forge-api are ignored, because this project was not started with --forge.")
     if use.options.wanted is False:
-        use.forget()
-    await use.follow(rule, before.rules.base)
-    if is_of_forge_option(rule) and not use.home.remote:
+        use.forget_saved_settings()
+    await use.connect_if_required(rule, before.rules.base)
+    if is_set_by_forge_option(rule) and not use.home.remote:
         remote = await find_remote(use.home.git_folder, "", before.rules.base)
         use.home = await share_branches(use.home, say, remote.name)
     return replace(before.rules, delivery=rule or UNSET)
 
 
-def without_forge(use: ForgeUse, rule: Delivery | None) -> str | None:
-    """What the user must know if the project delivers pull requests, and this machine cannot."""
+def format_missing_forge_warning(use: ForgeConnector, rule: Delivery | None) -> str | None:
+    """Return a warning if the project delivers pull requests and this machine cannot open them."""
     if rule is None:
         return None
     waits = "Agents work here, and nothing is merged: accepted work waits for"
-    if not is_of_forge_option(rule):
+    if not is_set_by_forge_option(rule):
         return (
             f"This project delivers pull requests. {waits} `swoosh helper --pull-requests`. To merge here again, stop "
             "that helper and add --no-forge."
@@ -183,12 +195,12 @@ def without_forge(use: ForgeUse, rule: Delivery | None) -> str | None:
     return None
 
 
-def _after_last_request(board: Seen) -> str:
-    """What becomes of the open pull requests when SWOOSH merges by itself again."""
+def _format_forge_disabled_message(board: BoardSnapshot) -> str:
+    """Explain what happens to the open pull requests when SWOOSH goes back to merging by itself."""
     text = f"Accepted work is merged into {board.rules.target} again, and issues are no longer followed."
     if urls := [task.open_pull_request.url for task in board.tasks.values() if task.open_pull_request]:
         text += (
             " That includes the work in these pull requests, whatever their reviews say. SWOOSH no longer reads or "
-            f"closes them: {listed(urls)}"
+            f"closes them: {format_name_list(urls)}"
         )
     return text

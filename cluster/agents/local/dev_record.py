@@ -1,7 +1,7 @@
-"""The file by which other commands find a running `swoosh dev`.
+"""Manages the file through which other commands find a running `swoosh dev`.
 
-It is a named cluster, ``~/.config/swoosh/@dev.toml``. So ``--cluster @dev`` reads it, and sandboxes hide the keys that
-it leads to. It counts only while `swoosh dev` has it locked, so the file of a killed one is never used.
+The file is a named cluster, ``~/.config/swoosh/@dev.toml``. So ``--cluster @dev`` reads it, and sandboxes hide the keys
+that it points to. It is valid only while `swoosh dev` has it locked, so the file of a killed process is never used.
 """
 
 from __future__ import annotations
@@ -15,63 +15,65 @@ from pathlib import Path
 from cluster.agents.home import Membership, config_folder
 from cluster.agents.names import is_locked, try_lock
 
-NAME = "@dev"
-NOT_RUNNING = "`swoosh dev` is not running; start it in another terminal"
+DEV_CLUSTER_NAME = "@dev"
+DEV_NOT_RUNNING_MESSAGE = "`swoosh dev` is not running; start it in another terminal"
 
 
-class AlreadyRunning(Exception):
-    """Another `swoosh dev` of this user has the record."""
+class DevAlreadyRunning(Exception):
+    """Signals that another `swoosh dev` of this user has locked the record."""
 
 
-class Record:
-    """The record, as the `swoosh dev` that has locked it writes it."""
+class DevRecordWriter:
+    """Writes the record for the `swoosh dev` that holds its lock."""
 
     def __init__(self, lock: int) -> None:
         self._lock = lock
 
     def publish(self, endpoints: Sequence[str], key: Path) -> None:
-        """Let other commands use the cluster at these endpoints, with the key in this file."""
+        """Write the cluster's endpoints and the path of its key file, so that other commands can use it."""
         values = {"endpoints": endpoints, "key": str(key)}
         lines = (f"{name} = {json.dumps(value, ensure_ascii=False)}\n" for name, value in values.items())
         os.write(self._lock, "".join(["# This file counts only while `swoosh dev` runs.\n", *lines]).encode())
 
 
 @contextmanager
-def claim() -> Iterator[Record]:
-    """Be the only `swoosh dev` of this user during the block. The record is empty at first, and is removed afterwards.
+def claim_dev_record() -> Iterator[DevRecordWriter]:
+    """Lock the record during the block, so that this is the user's only `swoosh dev`.
+
+    The record starts empty, and is removed afterwards.
 
     Raises:
-        AlreadyRunning: another one runs.
+        DevAlreadyRunning: another one is running.
         OSError: the file cannot be written.
     """
-    path = _path()
-    lock = _lock(path)
+    path = _dev_record_path()
+    lock = _acquire_record_lock(path)
     try:
         os.ftruncate(lock, 0)
-        yield Record(lock)
+        yield DevRecordWriter(lock)
     finally:
         path.unlink(missing_ok=True)
         os.close(lock)
 
 
-def running() -> Membership | None:
+def find_running_dev_cluster() -> Membership | None:
     """Return the endpoints and the key of this user's `swoosh dev`, if it runs and has published them."""
     with suppress(OSError, ValueError):
-        if is_locked(_path()) and (found := Membership.read(_path())).endpoints:
+        if is_locked(_dev_record_path()) and (found := Membership.read(_dev_record_path())).endpoints:
             return found
     return None
 
 
-def _path() -> Path:
-    return config_folder() / f"{NAME}.toml"
+def _dev_record_path() -> Path:
+    return config_folder() / f"{DEV_CLUSTER_NAME}.toml"
 
 
-def _lock(path: Path) -> int:
+def _acquire_record_lock(path: Path) -> int:
     while True:
         lock = try_lock(path)
         if lock is None:
             if is_locked(path):  # and not only asked about by another command
-                raise AlreadyRunning
+                raise DevAlreadyRunning
         elif os.fstat(lock).st_nlink:
             return lock
         else:  # its last owner has just removed it

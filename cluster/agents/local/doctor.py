@@ -1,4 +1,6 @@
-"""Examines what `swoosh up` needs of this machine. It asks no model, and repeats nothing that could hold a key."""
+"""Checks that this machine has what `swoosh up` needs. It asks no model, and prints nothing that could contain a
+key.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from cluster.agents.adapters.registry import AGENTS, adapter_for
+from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, create_adapter
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.connecting import is_stopped, open_client
 from cluster.agents.copies import CopiedRepositoryError
@@ -19,28 +21,28 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
-from cluster.agents.local.files import forge_file, listen_file
-from cluster.agents.local.forge_use import TROUBLES, ForgeOptions, ForgeUse, describe
-from cluster.agents.local.readiness import run_briefly, try_own_sandbox
-from cluster.agents.local.records import last_base
+from cluster.agents.local.files import forge_settings_path, listen_address_path
+from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeConnector, ForgeOptions, describe_forge_connection
+from cluster.agents.local.readiness import probe_own_sandbox, run_probe_command
+from cluster.agents.local.records import read_last_base_branch
 from cluster.agents.policy.attempts import memory
-from cluster.agents.policy.text import clean, one_line, short_line
+from cluster.agents.policy.text import sanitize_text, to_one_line, to_short_line
 from cluster.agents.workspace import ports, resources, sandbox
-from cluster.network.ports import is_taken
+from cluster.network.ports import is_port_in_use
 from cluster.runtime import system
 from cluster.runtime.clock import Clock
 from swoosh.client import ClientError, Policy
 
 GIT_VERSION_MIN = (2, 34)
-CLUSTER_SECONDS = 3.0
-_VERSION = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
-_INSTALL_GIT = "install git {}.{} or newer, for example with `sudo apt install git` or `brew install git`".format(
-    *GIT_VERSION_MIN
+CLUSTER_PROBE_TIMEOUT_SECONDS = 3.0
+_VERSION_PATTERN = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
+_INSTALL_GIT_ADVICE = (
+    "install git {}.{} or newer, for example with `sudo apt install git` or `brew install git`".format(*GIT_VERSION_MIN)
 )
 
 
-class Level(StrEnum):
-    """How much a finding matters. With a problem, agents cannot work; with a warning, they can."""
+class Severity(StrEnum):
+    """Says how serious a finding is. With a problem, agents cannot work; with a warning, they can."""
 
     OK = "ok"
     WARNING = "warning"
@@ -48,196 +50,222 @@ class Level(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
-    """What was found about one topic. Unless all is well, ``text`` ends with what to do."""
+class DoctorFinding:
+    """Holds the result of checking one topic. For a warning or a problem, ``text`` ends with what to do."""
 
     topic: str
-    level: Level
+    level: Severity
     text: str
 
 
-async def examine(
+async def run_diagnostics(
     folder: Path, clock: Clock, agent: str | None = None, forge: ForgeOptions | None = None
-) -> list[Finding]:
-    """All findings about this machine, and about the repository that contains ``folder``.
+) -> list[DoctorFinding]:
+    """Check this machine and the repository that contains ``folder``, and return all findings.
 
-    With ``agent``, a value of ``--agent``, only that one is examined instead of all installed agents. The forge
-    is examined if ``forge`` is given, or this clone has used one.
+    With ``agent``, a value of ``--agent``, check only that agent instead of all installed ones. Check the forge if
+    ``forge`` is given, or if this clone has used one.
     """
-    found, home = [await _git(clock)], None
-    if found[0].level is Level.OK:
+    found, home = [await _check_git(clock)], None
+    if found[0].level is Severity.OK:
         try:
             home = await find_home(folder)
-            found.append(await _repository(home))
+            found.append(await _check_repository(home))
         except GitError as error:
-            found.append(Finding("repository", Level.WARNING, str(error)))
-    if home and (forge or forge_file(home).exists()):  # first, since it takes the token out of the environment
-        found.append(await _forge(home, forge or ForgeOptions(), clock))
-    on_sandbox, checkout = await _sandbox(), home.top if home else None
-    mode = SandboxMode.PROTECT if on_sandbox.level is Level.OK else SandboxMode.OFF
+            found.append(DoctorFinding("repository", Severity.WARNING, str(error)))
+    if home and (forge or forge_settings_path(home).exists()):  # first, since it takes the token out of the environment
+        found.append(await _check_forge(home, forge or ForgeOptions(), clock))
+    on_sandbox, checkout = await _check_sandbox(), home.top if home else None
+    mode = SandboxMode.PROTECT if on_sandbox.level is Severity.OK else SandboxMode.OFF
     agents = (
-        await _agents(checkout, mode, clock) if agent is None else [await _chosen_agent(agent, checkout, mode, clock)]
+        await _check_installed_agents(checkout, mode, clock)
+        if agent is None
+        else [await _check_chosen_agent(agent, checkout, mode, clock)]
     )
-    found += [on_sandbox, *agents, await _cluster(home, clock), _workspace_ports()]
-    return [*found, *_machine(home.git_folder if home else folder)]
+    found += [on_sandbox, *agents, await _check_cluster(home, clock), _check_workspace_ports()]
+    return [*found, *_check_machine_resources(home.git_folder if home else folder)]
 
 
-async def _git(clock: Clock) -> Finding:
+async def _check_git(clock: Clock) -> DoctorFinding:
     if shutil.which("git") is None:
-        return Finding("git", Level.PROBLEM, f"git is not installed; {_INSTALL_GIT}")
-    succeeded, said = await run_briefly(clock, "git", "--version")
-    if not succeeded or not (version := _VERSION.search(said)):
-        return Finding("git", Level.PROBLEM, f"git does not start ({short_line(clean(said))}); {_INSTALL_GIT}")
+        return DoctorFinding("git", Severity.PROBLEM, f"git is not installed; {_INSTALL_GIT_ADVICE}")
+    succeeded, version_output = await run_probe_command(clock, "git", "--version")
+    if not succeeded or not (version := _VERSION_PATTERN.search(version_output)):
+        return DoctorFinding(
+            "git",
+            Severity.PROBLEM,
+            f"git does not start ({to_short_line(sanitize_text(version_output))}); {_INSTALL_GIT_ADVICE}",
+        )
     if (int(version[1]), int(version[2])) < GIT_VERSION_MIN:
-        return Finding("git", Level.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT}")
-    return Finding("git", Level.OK, f"version {version[0]}")
+        return DoctorFinding("git", Severity.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT_ADVICE}")
+    return DoctorFinding("git", Severity.OK, f"version {version[0]}")
 
 
-async def _repository(home: Home) -> Finding:
+async def _check_repository(home: Home) -> DoctorFinding:
     if await Git(home.top).resolve("HEAD") is None and not home.remote:
         text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
-        return Finding("repository", Level.PROBLEM, text)
-    return Finding("repository", Level.OK, str(home.top))
+        return DoctorFinding("repository", Severity.PROBLEM, text)
+    return DoctorFinding("repository", Severity.OK, str(home.top))
 
 
-async def _forge(home: Home, options: ForgeOptions, clock: Clock) -> Finding:
+async def _check_forge(home: Home, options: ForgeOptions, clock: Clock) -> DoctorFinding:
     try:
-        return Finding("forge", Level.OK, describe(*await ForgeUse(home, options, clock).check(last_base(home))))
-    except TROUBLES as error:
-        return Finding("forge", Level.PROBLEM, str(error))
+        return DoctorFinding(
+            "forge",
+            Severity.OK,
+            describe_forge_connection(
+                *await ForgeConnector(home, options, clock).check_access(read_last_base_branch(home))
+            ),
+        )
+    except FORGE_SETUP_ERRORS as error:
+        return DoctorFinding("forge", Severity.PROBLEM, str(error))
 
 
-async def _sandbox() -> Finding:
-    said: list[str] = []
-    if await sandbox.choose(None, SandboxMode.PROTECT, said.append) is SandboxMode.OFF:
-        return Finding("sandbox", Level.WARNING, said[0])
-    return Finding("sandbox", Level.OK, "bubblewrap works")
+async def _check_sandbox() -> DoctorFinding:
+    messages: list[str] = []
+    if await sandbox.choose_sandbox_mode(None, SandboxMode.PROTECT, messages.append) is SandboxMode.OFF:
+        return DoctorFinding("sandbox", Severity.WARNING, messages[0])
+    return DoctorFinding("sandbox", Severity.OK, "bubblewrap works")
 
 
 # --- agents -----------------------------------------------------------------------------------------------------------
 
 
-async def _agents(checkout: Path | None, mode: SandboxMode, clock: Clock) -> list[Finding]:
-    """One finding for each installed agent. There is a problem only if none of them is ready."""
-    installed = [agent for agent in AGENTS.values() if shutil.which(agent.name)]
-    found = await asyncio.gather(*(_agent(agent(agent.name), checkout, mode, clock) for agent in installed))
-    if any(each.level is Level.OK for each in found):
+async def _check_installed_agents(checkout: Path | None, mode: SandboxMode, clock: Clock) -> list[DoctorFinding]:
+    """Return one finding for each installed agent. Report a problem only if none of them is ready."""
+    installed = [agent for agent in ADAPTERS_BY_NAME.values() if shutil.which(agent.name)]
+    found = await asyncio.gather(*(_check_agent(agent(agent.name), checkout, mode, clock) for agent in installed))
+    if any(each.level is Severity.OK for each in found):
         return found
     if found:
-        return [*found, Finding("agents", Level.PROBLEM, "none of the installed agents is ready; fix one of them")]
-    commands = ", ".join(map(_install_command, AGENTS.values()))
+        return [
+            *found,
+            DoctorFinding("agents", Severity.PROBLEM, "none of the installed agents is ready; fix one of them"),
+        ]
+    commands = ", ".join(map(_format_install_command, ADAPTERS_BY_NAME.values()))
     other = "To check an agent that speaks ACP, use `swoosh doctor --agent 'acp COMMAND'`"
     return [
-        Finding("agents", Level.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}. {other}")
+        DoctorFinding(
+            "agents", Severity.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}. {other}"
+        )
     ]
 
 
-async def _chosen_agent(spec: str, checkout: Path | None, mode: SandboxMode, clock: Clock) -> Finding:
-    from cluster.agents.adapters.acp.adapter import Acp
-    from cluster.agents.adapters.acp.handshake import why_unusable
+async def _check_chosen_agent(spec: str, checkout: Path | None, mode: SandboxMode, clock: Clock) -> DoctorFinding:
+    from cluster.agents.adapters.acp.adapter import AcpAdapter
+    from cluster.agents.adapters.acp.handshake import diagnose_handshake
 
     try:
-        adapter = adapter_for(spec)
+        adapter = create_adapter(spec)
         if isinstance(adapter, CodingAgent):
-            found = await _agent(adapter, checkout, mode, clock)
-            return found if found.level is Level.OK else Finding(found.topic, Level.PROBLEM, found.text)
-        if isinstance(adapter, Acp) and (why := await why_unusable(adapter, clock)):
-            return Finding(adapter.name, Level.PROBLEM, why)
+            found = await _check_agent(adapter, checkout, mode, clock)
+            return found if found.level is Severity.OK else DoctorFinding(found.topic, Severity.PROBLEM, found.text)
+        if isinstance(adapter, AcpAdapter) and (why := await diagnose_handshake(adapter, clock)):
+            return DoctorFinding(adapter.name, Severity.PROBLEM, why)
     except (OSError, ValueError) as error:
-        return Finding("agents", Level.PROBLEM, str(error))
-    return Finding(adapter.name, Level.OK, "it speaks the Agent Client Protocol, and has begun a session")
+        return DoctorFinding("agents", Severity.PROBLEM, str(error))
+    return DoctorFinding(adapter.name, Severity.OK, "it speaks the Agent Client Protocol, and has begun a session")
 
 
-async def _agent(agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock) -> Finding:
-    succeeded, said = await run_briefly(clock, agent.name, "--version")
+async def _check_agent(agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock) -> DoctorFinding:
+    succeeded, version_output = await run_probe_command(clock, agent.name, "--version")
     if not succeeded:
-        text = f"{agent.title} does not start ({short_line(clean(said))}); install it again: {_install_command(agent)}"
-        return Finding(agent.name, Level.WARNING, text)
-    version, tested = _VERSION.search(said), agent.package.rpartition("@")[2]
+        text = (
+            f"{agent.title} does not start ({to_short_line(sanitize_text(version_output))}); install it again: "
+            f"{_format_install_command(agent)}"
+        )
+        return DoctorFinding(agent.name, Severity.WARNING, text)
+    version, tested = _VERSION_PATTERN.search(version_output), agent.package.rpartition("@")[2]
     title = f"{agent.title} {version[0]}" if version else agent.title
     if not version or version[0] != tested:
         title += f" (SWOOSH was tested with {tested})"
     try:
-        doubt = await try_own_sandbox(agent, checkout, mode, clock)
+        sandbox_warning = await probe_own_sandbox(agent, checkout, mode, clock)
     except RepositoryError as error:
-        return Finding(agent.name, Level.WARNING, str(error))
+        return DoctorFinding(agent.name, Severity.WARNING, str(error))
     if await _has_login(agent, clock):
-        text = one_line(f"{title} has a login or a key, and is paid for by {agent.account(checkout).text}")
-        return Finding(agent.name, Level.OK, f"{text}. {doubt}" if doubt else text)
-    return Finding(agent.name, Level.WARNING, f"{title} shows no login. {agent.login}")
+        text = to_one_line(f"{title} has a login or a key, and is paid for by {agent.detect_account(checkout).text}")
+        return DoctorFinding(agent.name, Severity.OK, f"{text}. {sandbox_warning}" if sandbox_warning else text)
+    return DoctorFinding(agent.name, Severity.WARNING, f"{title} shows no login. {agent.login}")
 
 
 async def _has_login(agent: CodingAgent, clock: Clock) -> bool:
     probe = agent.login_probe
     if any(map(os.environ.get, probe.variables)) or any(
-        os.path.exists(agent.state()[0] / each) for each in probe.files
+        os.path.exists(agent.state_paths()[0] / each) for each in probe.files
     ):
         return True
     return bool(
-        probe.arguments and re.search(probe.answer, (await run_briefly(clock, agent.name, *probe.arguments))[1])
+        probe.arguments and re.search(probe.answer, (await run_probe_command(clock, agent.name, *probe.arguments))[1])
     )
 
 
-def _install_command(agent: CodingAgent | type[CodingAgent]) -> str:
+def _format_install_command(agent: CodingAgent | type[CodingAgent]) -> str:
     return f"`npm install -g {agent.package.rpartition('@')[0]}`"
 
 
 # --- ports, disk and memory -------------------------------------------------------------------------------------------
 
 
-async def _cluster(home: Home | None, clock: Clock) -> Finding:
-    """Whether the repository's cluster answers, or can be started."""
+async def _check_cluster(home: Home | None, clock: Clock) -> DoctorFinding:
+    """Check whether the repository's cluster responds, or can be started."""
     if home is None or not home.cluster_file.exists():
         usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
-        if all(is_taken(("127.0.0.1", port)) for port in usual):
-            return Finding("cluster", Level.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`")
-        return Finding("cluster", Level.OK, "there is none yet, and `swoosh up` has free ports for one")
+        if all(is_port_in_use(("127.0.0.1", port)) for port in usual):
+            return DoctorFinding(
+                "cluster", Severity.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`"
+            )
+        return DoctorFinding("cluster", Severity.OK, "there is none yet, and `swoosh up` has free ports for one")
     try:
         if is_stopped(home) and not home.is_up:
-            return _own_ports(home)
+            return _check_node_ports(home)
         member = home.membership()
-        async with open_client(home, home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
+        async with open_client(home, home.key(), Policy(budget=CLUSTER_PROBE_TIMEOUT_SECONDS)) as client:
             await client.state(member.project, projection=["Meta"])
     except CopiedRepositoryError as error:
-        return Finding("cluster", Level.PROBLEM, str(error))
+        return DoctorFinding("cluster", Severity.PROBLEM, str(error))
     except ClientError as error:
         advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask who runs it"
-        return Finding("cluster", Level.PROBLEM, f"the cluster does not answer ({error}); {advice}")
+        return DoctorFinding("cluster", Severity.PROBLEM, f"the cluster does not answer ({error}); {advice}")
     except (OSError, ValueError, KeyError) as error:
         text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"
-        return Finding("cluster", Level.PROBLEM, text)
-    return Finding("cluster", Level.OK, f"it answers at {', '.join(member.endpoints)}")
+        return DoctorFinding("cluster", Severity.PROBLEM, text)
+    return DoctorFinding("cluster", Severity.OK, f"it answers at {', '.join(member.endpoints)}")
 
 
-def _own_ports(home: Home) -> Finding:
-    needed = node_ports.ports_of(home.nodes_folder)
-    if taken := [port for port in needed if is_taken(("127.0.0.1", port))]:
+def _check_node_ports(home: Home) -> DoctorFinding:
+    needed = node_ports.read_node_ports(home.nodes_folder)
+    if taken := [port for port in needed if is_port_in_use(("127.0.0.1", port))]:
         text = f"another program uses its port {taken[0]}"
-        if not listen_file(home).exists():
-            return Finding("cluster", Level.WARNING, f"{text}; `swoosh up` will choose another one")
-        return Finding("cluster", Level.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`")
-    return Finding("cluster", Level.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}")
+        if not listen_address_path(home).exists():
+            return DoctorFinding("cluster", Severity.WARNING, f"{text}; `swoosh up` will choose another one")
+        return DoctorFinding(
+            "cluster", Severity.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`"
+        )
+    return DoctorFinding(
+        "cluster", Severity.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}"
+    )
 
 
-def _workspace_ports() -> Finding:
+def _check_workspace_ports() -> DoctorFinding:
     try:
-        ports.reserve().release()
+        ports.reserve_port_range().release()
     except RepositoryError as error:
-        return Finding("ports", Level.PROBLEM, str(error))
-    return Finding("ports", Level.OK, f"workspaces find free ones between {ports.FIRST} and {ports.LAST}")
+        return DoctorFinding("ports", Severity.PROBLEM, str(error))
+    return DoctorFinding("ports", Severity.OK, f"workspaces find free ones between {ports.FIRST} and {ports.LAST}")
 
 
-def _machine(folder: Path) -> Iterator[Finding]:
-    if why := resources.shortage([folder, Path.home()]):
-        yield Finding("resources", Level.PROBLEM, why)
-    elif (available := system.available_memory()) < memory.ASSUMED:
-        text = f"only {memory.size_text(available)} of memory are free, so agents may have to take turns"
-        yield Finding("resources", Level.WARNING, f"{text}; close other programs")
+def _check_machine_resources(folder: Path) -> Iterator[DoctorFinding]:
+    if why := resources.describe_disk_shortage([folder, Path.home()]):
+        yield DoctorFinding("resources", Severity.PROBLEM, why)
+    elif (available := system.measure_available_memory()) < memory.DEFAULT_ATTEMPT_BYTES:
+        text = f"only {memory.format_memory_size(available)} of memory are free, so agents may have to take turns"
+        yield DoctorFinding("resources", Severity.WARNING, f"{text}; close other programs")
     else:
-        yield Finding("resources", Level.OK, "there is enough disk space and memory to start")
-    if not system.can_sync(folder):
+        yield DoctorFinding("resources", Severity.OK, "there is enough disk space and memory to start")
+    if not system.can_sync_durably(folder):
         text = f"the volume of {folder} may lose written data in a power cut; move the repository to a local disk"
-        yield Finding("disk", Level.WARNING, text)
+        yield DoctorFinding("disk", Severity.WARNING, text)
     if not system.IS_LINUX:
         text = "SWOOSH is written for macOS but has not yet been run on it; try it on a copy of your repository first"
-        yield Finding("system", Level.WARNING, text)
+        yield DoctorFinding("system", Severity.WARNING, text)

@@ -1,4 +1,7 @@
-"""`swoosh up --dry-run`: what the plans and --forge would change. It starts nothing, and changes nothing."""
+"""Implements `swoosh up --dry-run`, which shows what the plans and --forge would change.
+
+It starts nothing, and changes nothing.
+"""
 
 from __future__ import annotations
 
@@ -8,30 +11,30 @@ from pathlib import Path
 from cluster.agents.forges.discovery import LABEL
 from cluster.agents.home import find_home
 from cluster.agents.local import project, records
-from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, describe
+from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, describe_forge_connection
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
 
 
-async def dry_run(
+async def preview_plan_changes(
     repository: Path, paths: Sequence[Path], base: str | None, clock: Clock, tag: str | None = None
 ) -> list[str]:
-    """The lines to show.
+    """Return lines that describe how the plans would change the board.
 
     Raises:
         ValueError: a plan is not valid.
         RepositoryError: there is no repository.
     """
     home = await find_home(repository)
-    plans = await PlanSync.read(await PlanCheckout.of(home, tag), paths, base, clock)
-    lines = plans.how_read(all_notes=True)
+    plans = await PlanSync.read(await PlanCheckout.from_home(home, tag), paths, base, clock)
+    lines = plans.describe_parsing(all_notes=True)
     if not home.cluster_file.exists():
         return [*lines, *plans.preview({})]
-    if answer := await records.read_board(home):
+    if answer := await records.try_read_board(home):
         return [*lines, *plans.preview(answer.board.tasks)]
-    stored = records.load(home)
+    stored = records.load_run_record(home)
     which = "the board as the last run has left it" if stored else "an empty board"
     return [
         *lines,
@@ -40,18 +43,21 @@ async def dry_run(
     ]
 
 
-async def forge_dry_run(repository: Path, base: str | None, options: ForgeOptions, clock: Clock) -> list[str]:
-    """The lines to show for --forge, after the same checks as at a start.
+async def preview_forge_changes(repository: Path, base: str | None, options: ForgeOptions, clock: Clock) -> list[str]:
+    """Run the same forge checks as a real start, and return lines that describe what --forge would do.
 
     Raises:
         RepositoryError, OSError, ValueError: the forge cannot be used; the text says why.
     """
     home = await find_home(repository)
-    base = base or records.last_base(home) or await project.default_base(home, None)
-    connection, found = await ForgeUse(home, options, clock).check(base)
+    base = base or records.read_last_base_branch(home) or await project.choose_default_base(home, None)
+    connection, found = await ForgeConnector(home, options, clock).check_access(base)
     issues = await connection.forge.list_labelled_issues(LABEL) if found.has_issues else []
-    lines = [f"Forge: {describe(connection, found)}.", f"Pull requests would go to {base or found.default_branch}."]
+    lines = [
+        f"Forge: {describe_forge_connection(connection, found)}.",
+        f"Pull requests would go to {base or found.default_branch}.",
+    ]
     if not issues:
         return [*lines, f"No open issue has the label {LABEL}."]
     lines.append(f"These issues have the label {LABEL}. Each becomes a task if a person with rights has put it on:")
-    return [*lines, *(f"  #{each.number} {short_line(each.title)}" for each in issues)]
+    return [*lines, *(f"  #{each.number} {to_short_line(each.title)}" for each in issues)]

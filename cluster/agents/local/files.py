@@ -1,4 +1,4 @@
-"""Where `swoosh up` keeps its own files, inside the folder that ``cluster.agents.home`` describes."""
+"""Defines the paths of the files of `swoosh up`, inside the folder that ``cluster.agents.home`` describes."""
 
 from __future__ import annotations
 
@@ -7,46 +7,54 @@ from pathlib import Path
 from cluster.agents.home import Home
 
 
-def commands_lock(home: Home) -> Path:
-    """The file that commands share while they need temporary nodes."""
+def commands_lock_path(home: Home) -> Path:
+    """Return the path of the lock file that commands share while they need temporary nodes."""
     return home.folder / "commands.lock"
 
 
 def former_nodes_folder(home: Home) -> Path:
-    """The repository's own nodes, as they were before `swoosh move`."""
+    """Return the folder that keeps the repository's own nodes as they were before `swoosh move`."""
     return home.folder / "cluster-before-move"
 
 
-def log_file(home: Home) -> Path:
-    """All that `swoosh up` has said, with times."""
+def up_log_path(home: Home) -> Path:
+    """Return the path of the log that has all messages of `swoosh up`, with timestamps."""
     return home.folder / "up.log"
 
 
-def record_file(home: Home) -> Path:
-    """The ``RunRecord`` of the latest run."""
+def run_record_path(home: Home) -> Path:
+    """Return the path of the file that stores the latest ``RunRecord``."""
     return home.folder / "up.json"
 
 
-def no_check_file(home: Home) -> Path:
-    """It exists after ``--check ''``. The board cannot tell that from a check that was never set."""
+def no_check_marker_path(home: Home) -> Path:
+    """Return the path of the marker file that ``--check ''`` creates.
+
+    The board cannot tell a disabled check from one that was never set.
+    """
     return home.folder / "no-check"
 
 
-def trial_file(home: Home) -> Path:
-    """The last trial run that passed."""
+def passed_trial_path(home: Home) -> Path:
+    """Return the path of the file that records the last trial run that passed."""
     return home.folder / "trial.json"
 
 
-def listen_file(home: Home) -> Path:
-    """The address of ``--listen``, while the repository's own nodes listen for other machines."""
+def listen_address_path(home: Home) -> Path:
+    """Return the path of the file that stores the ``--listen`` address while the repository's nodes serve other
+    machines.
+    """
     return home.folder / "listen"
 
 
-def plans_file(home: Home) -> Path:
-    """The plans as they were when the board last followed them."""
+def synced_plans_path(home: Home) -> Path:
+    """Return the path of the file that stores the plans as of their last sync with the board."""
     return home.folder / "plans.json"
 
 
-def forge_file(home: Home) -> Path:
-    """Where this clone's forge and token file are. It exists once the clone has used a forge, and holds no token."""
+def forge_settings_path(home: Home) -> Path:
+    """Return the path of the file that names this clone's forge and token file.
+
+    It exists once the clone has used a forge, and contains no token.
+    """
     return home.folder / "forge.json"

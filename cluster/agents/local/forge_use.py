@@ -1,7 +1,7 @@
-"""How one clone uses its forge: the first start with --forge, what is remembered, and the project's rule.
+"""Manages one clone's use of its forge: the first start with --forge, the saved settings, and the project's rule.
 
-Whether work is delivered as pull requests is a rule in the log. Where the forge and the token are is this clone's own
-business, and is never taken from the log.
+A rule in the log says whether work is delivered as pull requests. The locations of the forge and the token are local to
+this clone, and are never taken from the log.
 """
 
 from __future__ import annotations
@@ -22,23 +22,24 @@ from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, guard_tokens
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import forge_file
-from cluster.agents.local.records import read_board
+from cluster.agents.local.files import forge_settings_path
+from cluster.agents.local.records import try_read_board
 from cluster.agents.local.sharing import share_branches
 from cluster.runtime.clock import Clock
-from cluster.runtime.durable import new_file
-from swoosh.errors import UNREADABLE
+from cluster.runtime.durable import replace_file_atomically
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import Delivery, ForgeKind
 
-TROUBLES = (RepositoryError, OSError, ValueError)
-"""Why a forge cannot be used. The text says what to do."""
+FORGE_SETUP_ERRORS = (RepositoryError, OSError, ValueError)
+"""These exceptions mean that a forge cannot be used. Their text says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeOptions:
-    """What the user has said. ``wanted`` is True for --forge, False for --no-forge, and None to keep the rule.
+    """Holds the user's command-line options for the forge.
 
-    ``stacks`` is the same for --stack.
+    ``wanted`` is True for --forge, False for --no-forge, and None to keep the current rule. ``stacks`` works the same
+    way for --stack.
     """
 
     wanted: bool | None = None
@@ -47,8 +48,11 @@ class ForgeOptions:
     stacks: bool | None = None
 
 
-class Remembered(msgspec.Struct, frozen=True):
-    """What later starts need, also while the forge is down. It holds only while the remote stays at ``origin``."""
+class SavedForgeSettings(msgspec.Struct, frozen=True):
+    """Holds the forge settings that later starts need, even while the forge is down.
+
+    They are valid only while the remote stays at ``origin``.
+    """
 
     origin: str
     kind: ForgeKind
@@ -56,59 +60,60 @@ class Remembered(msgspec.Struct, frozen=True):
     token_file: str | None = None
 
 
-class ForgeUse:
-    """The forge of a clone. ``home`` changes when the forge's remote becomes the one that machines share."""
+class ForgeConnector:
+    """Connects a clone to its forge. ``home`` changes when the forge's remote becomes the one that machines share."""
 
     def __init__(self, home: Home, options: ForgeOptions, clock: Clock) -> None:
         self.home, self.options, self._clock = home, options, clock
         self.connection: ForgeConnection | None = None
         self.why_not: Exception | None = None
         """Why the last attempt to connect has failed."""
-        self._remembered = _load(home)
+        self._remembered = _load_saved_settings(home)
         self._tokens: TokenFinder | None = None
 
     @property
-    def is_known(self) -> bool:
-        """Whether this clone has used a forge before."""
+    def has_saved_settings(self) -> bool:
+        """Return whether this clone has used a forge before."""
         return self._remembered is not None
 
     @property
     def url(self) -> str | None:
-        """The repository's page at the forge, once that is connected."""
+        """Return the URL of the repository's page at the forge, or None until the forge is connected."""
         return self.connection.address.url if self.connection else None
 
-    def forge_for(self, rule: Delivery | None) -> Forge | None:
-        """The client, if there is one and the rule is that of --forge."""
-        return self.connection.forge if self.connection and is_of_forge_option(rule) else None
+    def get_client_for_rule(self, rule: Delivery | None) -> Forge | None:
+        """Return the forge's client if it is connected and --forge created the rule."""
+        return self.connection.forge if self.connection and is_set_by_forge_option(rule) else None
 
-    async def begin(self, base: str, say: Callable[[str], None]) -> None:
-        """Do what comes before the cluster starts. With --forge: check everything, and then create the label.
+    async def prepare_start(self, base: str, say: Callable[[str], None]) -> None:
+        """Prepare the forge before the cluster starts. With --forge, check everything, and then create the label.
 
         Raises:
-            One of ``TROUBLES``: only with --forge. A forge that is down is no error once it has worked here.
+            One of ``FORGE_SETUP_ERRORS``: only with --forge. A forge that is down is not an error once it has worked
+                here.
         """
         if not self.options.wanted:
-            await self.resume()
+            await self.reconnect_if_known()
             return
-        was_known = self.is_known
+        was_known = self.has_saved_settings
         try:
-            connection, repository = await self.check(base)
+            connection, repository = await self.check_access(base)
             await discovery.create_label(connection, repository)
         except (ForgeUnusable, GitRemoteUnavailable) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
                 raise
             return  # whatever needs the forge says that it is down
-        say(f"Forge: {describe(connection, repository)}.")
+        say(f"Forge: {describe_forge_connection(connection, repository)}.")
         self.home = await share_branches(self.home, say, connection.remote.name)
-        await self._remember(connection.remote, connection.address.kind)
+        await self._save_settings(connection.remote, connection.address.kind)
 
-    async def check(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
-        """Find forge and token, and check their rights. Nothing is changed, here or at the forge.
+    async def check_access(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
+        """Find the forge and the token, and check the token's rights. Change nothing, here or at the forge.
 
         Raises:
-            One of ``TROUBLES``.
+            One of ``FORGE_SETUP_ERRORS``.
         """
-        connection = await self._connect(await self._remote(base), None)
+        connection = await self._connect(await self._find_remote(base), None)
         try:
             repository = await discovery.check_rights(connection)
         except TokenRefused as error:
@@ -116,33 +121,35 @@ class ForgeUse:
         await discovery.check_push_access(connection, base, self._clock)
         return connection, repository
 
-    async def resume(self) -> None:
-        """If this clone has used a forge before, keep its token from agents and let git use it."""
+    async def reconnect_if_known(self) -> None:
+        """Reconnect if this clone has used a forge before, which hides the token from agents and lets git use it."""
         if self._remembered:
             await self._try_to_connect(self._remembered.kind, "")
 
-    async def follow(self, rule: Delivery | None, base: str = "") -> None:
-        """Connect if the rule is that of --forge, and that is not done yet. A failure is left in ``why_not``."""
-        if rule and is_of_forge_option(rule) and self.connection is None:
+    async def connect_if_required(self, rule: Delivery | None, base: str = "") -> None:
+        """Connect if --forge created the rule and there is no connection yet. Store any failure in
+        ``explain_unaccepted_step``.
+        """
+        if rule and is_set_by_forge_option(rule) and self.connection is None:
             await self._try_to_connect(ForgeKind(rule.forge), base)
 
-    def forget(self) -> None:
-        """Let later starts use no token, unless git needs it for the shared branches."""
+    def forget_saved_settings(self) -> None:
+        """Delete the saved settings so that later starts use no token, unless git needs it for the shared branches."""
         if not (self.connection and self.connection.git_uses_token):
-            forge_file(self.home).unlink(missing_ok=True)
+            forge_settings_path(self.home).unlink(missing_ok=True)
 
     async def _try_to_connect(self, kind: ForgeKind, base: str) -> None:
         guard_tokens()
         try:
-            remote = await self._remote(base)
+            remote = await self._find_remote(base)
             try:
                 await self._connect(remote, kind)
             finally:
-                await self._remember(remote, kind)
-        except TROUBLES as error:
+                await self._save_settings(remote, kind)
+        except FORGE_SETUP_ERRORS as error:
             self.why_not = error
 
-    async def _remote(self, base: str) -> GitRemote:
+    async def _find_remote(self, base: str) -> GitRemote:
         return await discovery.find_remote(self.home.git_folder, self.home.remote, base)
 
     async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> ForgeConnection:
@@ -152,21 +159,21 @@ class ForgeUse:
         known, api = self._remembered, self.options.api
         if known and not api:
             kind, api = known.kind, known.api
-        self._tokens = self._tokens or TokenFinder(self._token_file(), self._clock)
+        self._tokens = self._tokens or TokenFinder(self._choose_token_file(), self._clock)
         self.connection = await discovery.connect_to_forge(
             remote, kind, api, self._tokens, HostChosenBy.USER, self._clock
         )
         self.why_not = None
         return self.connection
 
-    def _token_file(self) -> Path | None:
-        """The file that the user names now, or has named before and not deleted since."""
+    def _choose_token_file(self) -> Path | None:
+        """Return the token file that the user names now, or else the one named earlier if it still exists."""
         earlier = Path(self._remembered.token_file) if self._remembered and self._remembered.token_file else None
         return self.options.token_file or (earlier if earlier and earlier.is_file() else None)
 
-    async def _remember(self, remote: GitRemote, kind: ForgeKind) -> None:
-        file, known = self._token_file(), self._remembered
-        found = Remembered(
+    async def _save_settings(self, remote: GitRemote, kind: ForgeKind) -> None:
+        file, known = self._choose_token_file(), self._remembered
+        found = SavedForgeSettings(
             parse_remote(await remote.url()).origin,
             kind,
             self.connection.address.api if self.connection else self.options.api or (known.api if known else None),
@@ -174,32 +181,40 @@ class ForgeUse:
         )
         if found != known:
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
-            with new_file(forge_file(self.home)) as draft:
+            with replace_file_atomically(forge_settings_path(self.home)) as draft:
                 draft.write_bytes(msgspec.json.encode(found))
         self._remembered = found
 
 
-def is_of_forge_option(rule: Delivery | None) -> bool:
-    """Whether --forge has made this rule. Under that of `swoosh helper --pull-requests`, no token is looked for."""
+def is_set_by_forge_option(rule: Delivery | None) -> bool:
+    """Return whether --forge created this rule.
+
+    Under the rule of `swoosh helper --pull-requests`, no token is looked for.
+    """
     return rule is not None and not rule.reopens
 
 
-def describe(connection: ForgeConnection, repository: ForgeRepository) -> str:
-    """Which repository is used, as whom, and with which token."""
+def describe_forge_connection(connection: ForgeConnection, repository: ForgeRepository) -> str:
+    """Describe which repository is used, as which user, and with which token."""
     user = f" as {repository.user}" if repository.user else ""
     git = ", which git uses too" if connection.git_uses_token else ""
     return f"{connection.forge_name}, {repository.url}{user}, with the token from {connection.token_origin}{git}"
 
 
-async def use_in_command(home: Home, clock: Clock) -> None:
-    """For a command that runs agents beside `swoosh up`: keep the forge's token from them, and let git use it."""
-    use = ForgeUse(home, ForgeOptions(), clock)
-    await use.resume()
-    if home.remote and home.cluster_file.exists() and not use.is_known and (found := await read_board(home)):
-        await use.follow(found.board.rules.delivery or None)
+async def set_up_forge_token(home: Home, clock: Clock) -> None:
+    """Hide the forge's token from agents and let git use it, for a command that runs agents beside `swoosh up`."""
+    use = ForgeConnector(home, ForgeOptions(), clock)
+    await use.reconnect_if_known()
+    if (
+        home.remote
+        and home.cluster_file.exists()
+        and not use.has_saved_settings
+        and (found := await try_read_board(home))
+    ):
+        await use.connect_if_required(found.board.rules.delivery or None)
 
 
-def _load(home: Home) -> Remembered | None:
-    with suppress(OSError, *UNREADABLE):
-        return msgspec.json.decode(forge_file(home).read_bytes(), type=Remembered)
+def _load_saved_settings(home: Home) -> SavedForgeSettings | None:
+    with suppress(OSError, *DECODE_OR_DEPTH_ERRORS):
+        return msgspec.json.decode(forge_settings_path(home).read_bytes(), type=SavedForgeSettings)
     return None

@@ -1,40 +1,43 @@
-"""What `swoosh up` says when it is ready. Scripts wait for "is ready", "Take over:" and "Ctrl-C stops"."""
+"""Builds the message that `swoosh up` prints when it is ready.
+
+Scripts wait for "is ready", "Take over:" and "Ctrl-C stops".
+"""
 
 from __future__ import annotations
 
 import shlex
 from contextlib import suppress
 
-from cluster.agents.adapters.registry import installed
+from cluster.agents.adapters.registry import list_installed_agents
 from cluster.agents.forges.discovery import LABEL
 from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.files import log_file
-from cluster.agents.local.teams import Agents
-from cluster.agents.policy.reports.report import NOT_BEFORE_REBUILD
-from cluster.agents.policy.rules import reviewers_for
-from cluster.agents.policy.status.usage import budget_text
+from cluster.agents.local.files import up_log_path
+from cluster.agents.local.teams import AgentOptions
+from cluster.agents.policy.reports.report import AWAIT_REBUILD_WARNING
+from cluster.agents.policy.rules import compute_reviewer_count
+from cluster.agents.policy.status.usage import format_budget_limit
 from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.take.untaken import compare_with_target
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules
 
 
-async def greeting(
+async def build_ready_message(
     home: Home,
-    board: Seen,
+    board: BoardSnapshot,
     queue: MergeQueue,
-    agents: Agents | None,
+    agents: AgentOptions | None,
     sandbox: SandboxMode,
     page: str,
     forge: str | None = None,
     *,
     detached: bool,
 ) -> list[str]:
-    """Where the work goes, and the commands that the user needs next.
+    """Return lines that say where the work goes, and which commands the user needs next.
 
-    ``page`` is the address of the page, and ``forge`` that of the repository at its forge, if this machine uses that.
+    ``page`` is the page's URL. ``forge`` is the repository's URL at its forge, if this machine uses one.
     """
     membership, rules, ready = home.membership(), board.rules, len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
@@ -49,30 +52,34 @@ async def greeting(
     if forge and rules.delivery:
         lines.append(f"Or an issue:  put the label {LABEL} on it at {forge}")
     if agents:
-        reviewers = reviewers_for(agents.count, rules.approvals)
+        reviewers = compute_reviewer_count(agents.count, rules.approvals)
         review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"
         lines.append(f"Agents:       {agents.count} to work ({agents.worker}), {review}; sandbox: {sandbox}")
     else:
-        lines.append(f"Start agents: swoosh agent --agent {next(iter(installed()), 'claude')} --count 3")
+        lines.append(f"Start agents: swoosh agent --agent {next(iter(list_installed_agents()), 'claude')} --count 3")
         if rules.approvals:
             lines.append("Review work:  swoosh task approve TASK, or start agents that do it with --review")
     budgets = {"task": rules.task_budget, "day": rules.day_budget}
-    if limits := [f"{budget_text(budget)} for each {what}" for what, budget in budgets.items() if budget]:
+    if limits := [f"{format_budget_limit(budget)} for each {what}" for what, budget in budgets.items() if budget]:
         lines.append(f"Budgets:      {', '.join(limits)}")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
-    lines += await (_with_pull_requests(home, rules) if rules.delivery else _with_merges(home, board, queue))
-    lines += await other_branch(home, rules)
+    lines += await (
+        _format_pull_request_instructions(home, rules)
+        if rules.delivery
+        else _format_merge_instructions(home, board, queue)
+    )
+    lines += await format_other_branch_warning(home, rules)
     if home.top != home.git_folder and not await git_succeeds(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
-        lines.append(f"Log:          {log_file(home)}")
+        lines.append(f"Log:          {up_log_path(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
 
 
-async def other_branch(home: Home, rules: TaskRules) -> list[str]:
-    """A warning if the user has checked out another branch than the one on which agents begin."""
+async def format_other_branch_warning(home: Home, rules: TaskRules) -> list[str]:
+    """Return a warning if the user has checked out a branch other than the one on which agents begin."""
     here = await git(home.top, "branch", "--show-current")
     if home.top == home.git_folder or here in ("", rules.base) or here.startswith("swoosh/"):
         return []
@@ -82,17 +89,19 @@ async def other_branch(home: Home, rules: TaskRules) -> list[str]:
     ]
 
 
-async def _with_merges(home: Home, board: Seen, queue: MergeQueue) -> list[str]:
+async def _format_merge_instructions(home: Home, board: BoardSnapshot, queue: MergeQueue) -> list[str]:
     waiting = await plan_manual_merge(home, board.rules)
     found = await compare_with_target(home, board, queue) if waiting.commits else None
     if found and found.is_outdated:
-        return [f"Take over:    {NOT_BEFORE_REBUILD}"]
+        return [f"Take over:    {AWAIT_REBUILD_WARNING}"]
     count = f"   ({waiting.commits} commits wait)" if found and found.untaken else ""  # a squash leaves commits behind
     return [f"Take over:    {waiting.command}{count}"]
 
 
-async def _with_pull_requests(home: Home, rules: TaskRules) -> list[str]:
-    """This asks no remote, which may be down."""
+async def _format_pull_request_instructions(home: Home, rules: TaskRules) -> list[str]:
+    """Return the instructions for a project that delivers pull requests. Do not contact the remote, which may be
+    down.
+    """
     lines, remote = ["Take over:    review and merge the pull requests at your forge"], home.remote or "origin"
     with suppress(GitError):  # one of the two branches is not here
         unpushed = f"refs/remotes/{remote}/{rules.base}..refs/heads/{rules.base}"

@@ -1,6 +1,6 @@
-"""An invitation as it is handed over, and how an admin makes one.
+"""Defines the text form of an invitation, and lets an admin issue one.
 
-Its text contains a private key. It is printed once, and is never stored, logged, sent to a node or quoted in an error.
+The text contains a private key. It is printed once, and is never stored, logged, sent to a node or quoted in an error.
 """
 
 from __future__ import annotations
@@ -11,32 +11,37 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.startup.start import Rights
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.startup.start import ProjectRights
 from cluster.agents.receipts.registry import propose_with_certificate
 from cluster.agents.receipts.trust import OPERATOR
-from cluster.network.repositories import repository_of
+from cluster.network.repositories import parse_repository_address
 from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
-from swoosh.client.client import base_url
-from swoosh.errors import UNREADABLE
+from swoosh.client.client import normalize_endpoint
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import Code
 from swoosh.state import Identity
 
-PREFIX = "swoosh-invite-"
-_ROLES = {Rights.COLLEAGUE: (OPERATOR, delegation.REGISTRAR), Rights.AGENTS: (delegation.REGISTRAR,)}
-SEED_BYTES = 32
+INVITATION_PREFIX = "swoosh-invite-"
+_ROLES_BY_RIGHTS = {
+    ProjectRights.COLLEAGUE: (OPERATOR, delegation.REGISTRAR),
+    ProjectRights.AGENTS: (delegation.REGISTRAR,),
+}
+KEY_SEED_BYTES = 32
 
 
-class Invitation(msgspec.Struct, frozen=True, array_like=True):
-    """All that a machine needs to join. ``seed`` is the private key, and ``repository`` the remote that machines share.
+class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
+    """Holds everything that a machine needs to join.
 
-    The cluster decides by its own record of the invitation, so a change to the name or the rights here gains nothing.
+    ``seed`` is the private key, and ``repository`` is the remote that machines share.
+
+    The cluster uses its own record of the invitation, so changing the name or the rights here gains nothing.
     """
 
-    seed: Annotated[bytes, msgspec.Meta(min_length=SEED_BYTES, max_length=SEED_BYTES)]
+    seed: Annotated[bytes, msgspec.Meta(min_length=KEY_SEED_BYTES, max_length=KEY_SEED_BYTES)]
     name: str
-    rights: Rights
+    rights: ProjectRights
     project: str
     repository: str
     cluster_id: str
@@ -46,40 +51,44 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
         return f"<invitation for {self.name}>"
 
     @classmethod
-    def parse(cls, text: str) -> Invitation:
-        """The invitation in a text that ``text`` has written. Line breaks that a mail program has added are ignored.
+    def parse(cls, text: str) -> InvitationToken:
+        """Parse the text that ``to_text`` produces. Ignore line breaks that a mail program has added.
 
         Raises:
-            ValueError: it is none, or is damaged.
+            ValueError: the text is not an invitation, or is damaged.
         """
         text = "".join(text.split())
-        if not text.startswith(PREFIX):
-            raise ValueError(f"an invitation begins with {PREFIX}; copy the whole command that `swoosh invite` printed")
-        try:
-            invitation = msgspec.msgpack.decode(base64.urlsafe_b64decode(text.removeprefix(PREFIX) + "=="), type=cls)
-            endpoints = tuple(map(base_url, invitation.endpoints))
-            return msgspec.structs.replace(
-                invitation, repository=repository_of(invitation.repository), endpoints=endpoints
+        if not text.startswith(INVITATION_PREFIX):
+            raise ValueError(
+                f"an invitation begins with {INVITATION_PREFIX}; copy the whole command that `swoosh invite` printed"
             )
-        except (*UNREADABLE, ValueError):
+        try:
+            invitation = msgspec.msgpack.decode(
+                base64.urlsafe_b64decode(text.removeprefix(INVITATION_PREFIX) + "=="), type=cls
+            )
+            endpoints = tuple(map(normalize_endpoint, invitation.endpoints))
+            return msgspec.structs.replace(
+                invitation, repository=parse_repository_address(invitation.repository), endpoints=endpoints
+            )
+        except (*DECODE_OR_DEPTH_ERRORS, ValueError):
             raise ValueError("the invitation is damaged or cut off; copy the whole command again") from None
 
-    def text(self) -> str:
-        """One word that needs no quotes in a shell."""
-        return PREFIX + base64.urlsafe_b64encode(msgspec.msgpack.encode(self)).decode().rstrip("=")
+    def to_text(self) -> str:
+        """Encode the invitation as one word that needs no quotes in a shell."""
+        return INVITATION_PREFIX + base64.urlsafe_b64encode(msgspec.msgpack.encode(self)).decode().rstrip("=")
 
     @property
     def key(self) -> Key:
-        """The key that can sign one step, once."""
+        """Return the invitation's key, which can sign a single step."""
         return Key.from_seed(self.seed)
 
     @property
     def identity(self) -> Identity:
-        """How the cluster knows that key."""
-        return delegation.invitation(self.name, _ROLES[self.rights], self.project)
+        """Return the identity under which the cluster knows the invitation's key."""
+        return delegation.build_invitation_identity(self.name, _ROLES_BY_RIGHTS[self.rights], self.project)
 
 
-async def issue(client: Client, invitation: Invitation, valid_ms: int) -> None:
+async def issue_invitation(client: Client, invitation: InvitationToken, valid_ms: int) -> None:
     """Register an invitation with an admin's client. Unused ones for the same name are revoked.
 
     Raises:
@@ -87,13 +96,17 @@ async def issue(client: Client, invitation: Invitation, valid_ms: int) -> None:
         Unavailable: the outcome is unknown.
     """
     key = invitation.key.principal
-    inputs: dict[str, object] = {"principal": key, "name": invitation.name, "roles": _ROLES[invitation.rights]}
+    inputs: dict[str, object] = {
+        "principal": key,
+        "name": invitation.name,
+        "roles": _ROLES_BY_RIGHTS[invitation.rights],
+    }
     inputs |= {"project": invitation.project, "valid_ms": valid_ms}
     step = partial(client.propose, "INVITATION_ISSUED", inputs=inputs, on_stale="resubmit")
     outcome = await propose_with_certificate(client, key, invitation.identity, step)
     if isinstance(outcome, Refused) and outcome.code == Code.NOT_AUTHORISED:
         raise ValueError("only an admin can invite; ask whoever runs the cluster, or give an admin's key with --key")
     if isinstance(outcome, Refused):
-        raise ValueError(why_not(outcome))
+        raise ValueError(explain_unaccepted_step(outcome))
     if not isinstance(outcome, Accepted):
         raise Unavailable(f"{outcome.reason}; run the command again, which replaces an invitation that was made")

@@ -15,37 +15,43 @@ from msgspec.structs import replace
 from cluster.agents.connecting import is_stopped
 from cluster.agents.copies import find_original, record_identity, refuse_copy
 from cluster.agents.home import Home, Membership
-from cluster.agents.local.node_ports import choose_base_port, ports_of, reserve, taken, write_ports
+from cluster.agents.local.node_ports import (
+    choose_base_port,
+    find_ports_in_use,
+    read_node_ports,
+    reserve_base_port,
+    write_node_ports,
+)
 from cluster.agents.local.nodes import LocalNodes
-from cluster.agents.local.pinned_key import keeping_pin, tls_variables
-from cluster.agents.local.project import address_of, create_project
-from cluster.agents.local.server import Server
-from cluster.agents.local.sharing import choose_address
-from cluster.agents.page.address import token_file as page_token_file
-from cluster.agents.policy.startup.start import Rights
+from cluster.agents.local.pinned_key import apply_known_pin, prepare_tls_variables
+from cluster.agents.local.project import create_project, read_repository_address
+from cluster.agents.local.server import ServerOperations
+from cluster.agents.local.sharing import choose_listen_address
+from cluster.agents.page.address import page_token_path as page_token_file
+from cluster.agents.policy.startup.start import ProjectRights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
-from cluster.network.node_list import SUMMARY, NodeList
-from cluster.network.repositories import place
+from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
+from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
-from cluster.security.key_tokens import claimed_key, token_for
+from cluster.security.key_tokens import create_read_token, extract_claimed_principal
 from swoosh.client import Client, Key, Policy, Rejected
-from swoosh.client.pins import pin_in
+from swoosh.client.pins import extract_pin
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 
-START_SECONDS = 30.0
-"""How long a request may take while the nodes start."""
+START_TIMEOUT_SECONDS = 30.0
+"""Limits how long a request may take while the nodes start."""
 
 
 @dataclass(frozen=True, slots=True)
-class OwnCluster:
-    """The size and first port of the repository's own cluster. None is the default, or what it has.
+class LocalClusterOptions:
+    """Holds the size and first port of the repository's own cluster. None means the default, or the existing value.
 
-    ``hosts`` are the names to which its nodes answer in this run, besides localhost. ``listen`` is the IP address at
+    ``hosts`` are the names to which its nodes respond in this run, besides localhost. ``listen`` is the IP address at
     which they serve other machines: empty for none, and None for the same as last time.
     """
 
@@ -56,8 +62,8 @@ class OwnCluster:
 
 
 @dataclass(frozen=True, slots=True)
-class Join:
-    """A cluster that runs elsewhere, and the user's key for it."""
+class JoinOptions:
+    """Identifies a remote cluster to join, and the user's key for it."""
 
     endpoints: tuple[str, ...]
     key: Key
@@ -66,7 +72,7 @@ class Join:
     key_file: Path | None = None
 
 
-def _unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
+def _format_unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
     is_plain = any(each.startswith("http://") for each in endpoints)
     how = "plain HTTP, which others on the network can read" if is_plain else "TLS without a pin"
     return (
@@ -75,58 +81,68 @@ def _unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
     )
 
 
-async def join(home: Home, wanted: Join, warn: Callable[[str], None] = lambda _: None) -> None:
-    """Take the repository into a cluster that runs elsewhere. That is recorded only once its project has answered.
+async def join_cluster(home: Home, wanted: JoinOptions, warn: Callable[[str], None] = lambda _: None) -> None:
+    """Join the repository to a cluster that runs elsewhere. Record the membership only once its project has responded.
 
-    The keys of its admins are recorded too, so that an audit in this repository knows the whole team.
+    Also record the keys of its admins, so that an audit in this repository knows the whole team.
 
     Raises:
-        ValueError: the repository has a cluster of its own, the project is another one's, or the key may not make it.
+        ValueError: the repository has its own cluster, the project belongs to another repository, or the key may not
+            create it.
     """
-    refuse_own_cluster(home)
-    repository = await address_of(home)
+    require_no_own_cluster(home)
+    repository = await read_repository_address(home)
     earlier = home.membership() if home.cluster_file.exists() else Membership()
-    token_key = _key_of_token(earlier)
+    token_key = _read_token_owner(earlier)
     wanted = dataclasses.replace(
-        wanted, endpoints=await keeping_pin(wanted.endpoints, earlier.endpoints, SystemClock())
+        wanted, endpoints=await apply_known_pin(wanted.endpoints, earlier.endpoints, SystemClock())
     )
-    if any(map(pin_in, earlier.endpoints)) and (unpinned := [each for each in wanted.endpoints if not pin_in(each)]):
-        warn(_unpinned_warning(unpinned, earlier.endpoints))
+    if any(map(extract_pin, earlier.endpoints)) and (
+        unpinned := [each for each in wanted.endpoints if not extract_pin(each)]
+    ):
+        warn(_format_unpinned_warning(unpinned, earlier.endpoints))
     if token_key != wanted.key.principal and not {*wanted.endpoints} & {*earlier.endpoints}:
         earlier = Membership()  # another cluster
-    project = wanted.project or earlier.project or _project_name(repository_name(repository))
+    project = wanted.project or earlier.project or _derive_project_name(parse_repository_name(repository))
     earlier_token = earlier.token_file if token_key in (None, wanted.key.principal) else ""
     token_file = str(wanted.token_file.absolute()) if wanted.token_file else earlier_token
-    membership, policy = Membership(wanted.endpoints, project, token_file=token_file), Policy(budget=START_SECONDS)
-    own_token = None if token_file else await _token_if_asked_for(wanted, policy)
+    membership, policy = (
+        Membership(wanted.endpoints, project, token_file=token_file),
+        Policy(budget=START_TIMEOUT_SECONDS),
+    )
+    own_token = None if token_file else await _create_token_if_required(wanted, policy)
     async with Client(
         wanted.endpoints, key=wanted.key, token=own_token or membership.read_token(), policy=policy
     ) as client:
-        if (await rights_of(client, project)).may_merge:
+        if (await read_own_rights(client, project)).may_merge:
             await create_project(client, home, project)
         state = await client.state(project, projection=["Meta"])
-        admins = await admins_of(client)
+        admins = await list_admin_keys(client)
     named = state.projection["Meta"]["Repository"] if state else ""
-    if (project != earlier.project or find_original(home)) and place(named) != place(repository):
+    if (project != earlier.project or find_original(home)) and normalize_repository_address(
+        named
+    ) != normalize_repository_address(repository):
         raise ValueError(
             f"the cluster has a project {project} already, for {named or 'no repository'}, and this is {repository}; "
             "choose another name with --project"
         )
-    part_from_original(home)
+    detach_copy_from_original(home)
     home.join(membership, wanted.key, own_token)
     home.record_admin_keys(admins)
     if wanted.key_file and wanted.key_file.is_file() and not wanted.key_file.resolve().is_relative_to(home.folder):
         home.hide_from_agents(wanted.key_file)
 
 
-def part_from_original(home: Home) -> None:
-    """If a copy joins a cluster, it becomes a member like any new clone, whose agents have keys of their own."""
+def detach_copy_from_original(home: Home) -> None:
+    """Make a copied repository independent when it joins a cluster. Like any new clone, it then has its own agent
+    keys.
+    """
     if find_original(home):
         home.delete_agent_keys()
         record_identity(home, is_new=True)
 
 
-def refuse_own_cluster(home: Home) -> None:
+def require_no_own_cluster(home: Home) -> None:
     """Raise a ValueError if the repository has a cluster of its own, and so cannot join another."""
     if home.cluster_file.exists() and home.nodes_folder.exists():
         raise ValueError(
@@ -136,60 +152,67 @@ def refuse_own_cluster(home: Home) -> None:
     shutil.rmtree(home.nodes_folder, ignore_errors=True)  # what an interrupted first start has left
 
 
-async def rights_of(client: Client, project: str) -> Rights:
-    """The rights of the client's key. A key that was not invited counts as a colleague's; the cluster refuses what it
-    may not do."""
+async def read_own_rights(client: Client, project: str) -> ProjectRights:
+    """Return the rights of the client's key.
+
+    A key that was not invited counts as a colleague's; the cluster refuses whatever it may not do.
+    """
     identity = (await read_identities(client)).get(client.principal)
     may_merge = any(holds(identity, role, project) for role in MERGING_ROLES)
-    return Rights.AGENTS if holds(identity, REGISTRAR, project) and not may_merge else Rights.COLLEAGUE
+    return ProjectRights.AGENTS if holds(identity, REGISTRAR, project) and not may_merge else ProjectRights.COLLEAGUE
 
 
-async def admins_of(client: Client) -> list[str]:
-    """The public keys of the cluster's admins."""
+async def list_admin_keys(client: Client) -> list[str]:
+    """Return the public keys of the cluster's admins."""
     return [key for key, identity in (await read_identities(client)).items() if holds(identity, ADMIN, CLUSTER)]
 
 
-def repository_name(address: str) -> str:
-    """The last part of a repository's address, as `git clone` names its folder."""
+def parse_repository_name(address: str) -> str:
+    """Return the last part of a repository's address, which `git clone` uses as the folder's name."""
     return address.replace(":", "/").rstrip("/").rpartition("/")[2].removesuffix(".git")
 
 
-def _key_of_token(membership: Membership) -> str | None:
-    """The key that has made the recorded read token for itself. None if there is no token, or one of the nodes'."""
+def _read_token_owner(membership: Membership) -> str | None:
+    """Return the key that issued the recorded read token for itself.
+
+    Return None if there is no token, or it is one of the nodes' tokens.
+    """
     with suppress(OSError):
-        return claimed_key(membership.read_token() or "")
+        return extract_claimed_principal(membership.read_token() or "")
     return None
 
 
-async def _token_if_asked_for(wanted: Join, policy: Policy) -> str | None:
-    """The key's own read token, if the cluster refuses reads without one."""
+async def _create_token_if_required(wanted: JoinOptions, policy: Policy) -> str | None:
+    """Create a read token for the user's key if the cluster refuses reads without one."""
     async with Client(wanted.endpoints, policy=policy) as client:
         try:
             await client.state(CLUSTER, projection=["HLCLast"])
         except Rejected as error:
             if error.code != Code.UNSIGNED:
                 raise
-            return token_for(wanted.key, (await client.health())["cluster_id"])
+            return create_read_token(wanted.key, (await client.health())["cluster_id"])
     return None
 
 
-def own_nodes(
-    home: Home, wanted: OwnCluster, server: Server, clock: Clock, say: Callable[[str], None]
+def prepare_local_nodes(
+    home: Home, wanted: LocalClusterOptions, server: ServerOperations, clock: Clock, say: Callable[[str], None]
 ) -> LocalNodes | None:
-    """The nodes to run for this repository, or None if they run elsewhere. A new repository gets a cluster.
+    """Return the nodes to run for this repository, or None if they run elsewhere.
+
+    Create a cluster for a new repository.
 
     Raises:
         OSError: a port is in use, or this machine lacks the address.
         ValueError: the cluster has another size, or runs elsewhere and cannot listen here.
-        IsACopy: the repository must not use the cluster that runs elsewhere.
+        CopiedRepositoryError: the repository must not use the cluster that runs elsewhere.
     """
     folder = home.nodes_folder
     if not home.cluster_file.exists():
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
         key = server.create(folder, choose_base_port(home, wanted.port, size, server), size)
-        endpoints = NodeList.read(folder / SUMMARY).endpoints
-        home.join(Membership(endpoints, _project_name(home.top.name)), Key.load(key))
+        endpoints = NodeList.read(folder / NODE_LIST_FILE_NAME).endpoints
+        home.join(Membership(endpoints, _derive_project_name(home.top.name)), Key.load(key))
     if not folder.exists():
         refuse_copy(home)
         if wanted.listen:
@@ -197,14 +220,14 @@ def own_nodes(
         return None
     if not is_stopped(home):
         raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
-    listen, original = choose_address(home, wanted.listen), find_original(home)
+    listen, original = choose_listen_address(home, wanted.listen), find_original(home)
     ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
-    tls = tls_variables(home, listen, wanted.hosts, clock)
-    nodes = LocalNodes(write_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
+    tls = prepare_tls_variables(home, listen, wanted.hosts, clock)
+    nodes = LocalNodes(write_node_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
     server.renew_license(folder, nodes.cluster_id)
     person, earlier = home.key(), home.membership()
-    if listen or _key_of_token(earlier):  # it listens for others, or did so last time
-        token = token_for(person, nodes.cluster_id) if listen else None
+    if listen or _read_token_owner(earlier):  # it listens for others, or did so last time
+        token = create_read_token(person, nodes.cluster_id) if listen else None
         home.join(Membership(nodes.endpoints, earlier.project), person, token)
     elif earlier.endpoints != nodes.endpoints:
         home.join(replace(earlier, endpoints=nodes.endpoints), person)
@@ -218,14 +241,22 @@ def own_nodes(
 
 
 def _choose_ports(
-    home: Home, wanted: OwnCluster, server: Server, say: Callable[[str], None], *, is_copy: bool, is_shared: bool
+    home: Home,
+    wanted: LocalClusterOptions,
+    server: ServerOperations,
+    say: Callable[[str], None],
+    *,
+    is_copy: bool,
+    is_shared: bool,
 ) -> list[int]:
-    """The ports of an existing cluster in this run. It keeps its own, unless they are taken or are its original's.
+    """Choose the ports of an existing cluster for this run.
 
-    If it ``is_shared``, other machines know them, so a port that is taken is left only with ``--port``.
+    It keeps its ports, unless they are in use or belong to the original of a copy.
+
+    If the cluster ``is_shared``, other machines know its ports, so they change only with ``--port``.
     """
-    earlier = ports = ports_of(home.nodes_folder)
-    size, used = len(earlier) // 2, taken(earlier)
+    earlier = ports = read_node_ports(home.nodes_folder)
+    size, used = len(earlier) // 2, find_ports_in_use(earlier)
     if wanted.nodes and wanted.nodes != size:
         raise ValueError(f"the cluster of {home.top} has {size} nodes; leave out --nodes {wanted.nodes}")
     if used and is_shared and not (wanted.port or is_copy):
@@ -241,9 +272,9 @@ def _choose_ports(
         if is_shared and not is_copy:
             say("Each machine that has joined needs the new address: swoosh up --join URL --key .git/swoosh/key.pem")
     with suppress(OSError):  # a folder that was moved has lost its reservation
-        reserve(home, ports[0] - 1)
+        reserve_base_port(home, ports[0] - 1)
     return ports
 
 
-def _project_name(name: str) -> str:
-    return task_id(unquote(name).removesuffix(".git"))
+def _derive_project_name(name: str) -> str:
+    return derive_task_id(unquote(name).removesuffix(".git"))

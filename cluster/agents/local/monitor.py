@@ -1,6 +1,6 @@
-"""Follows a run of `swoosh up`: tells the news, and keeps the log, the stored record and the live summary current.
+"""Monitors a run of `swoosh up`: it reports changes, and keeps the log, the stored record and the live summary current.
 
-A terminal that is gone or a disk that is full must not stop the agents, so failures to write are not raised.
+A closed terminal or a full disk must not stop the agents, so write errors are not raised.
 """
 
 from __future__ import annotations
@@ -16,62 +16,62 @@ from msgspec.structs import replace
 
 from cluster.agents.home import Home
 from cluster.agents.local import records
-from cluster.agents.local.files import log_file
+from cluster.agents.local.files import up_log_path
 from cluster.agents.local.supervisor import LOG_BYTES_MAX
-from cluster.agents.policy.notices import Notice
-from cluster.agents.policy.reports.news import news
+from cluster.agents.policy.notices import UserNotice
+from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.views.source import LocalAgent
-from cluster.agents.runner.status import Activity, AgentStatus
-from cluster.runtime.clock import Clock, within
-from cluster.runtime.together import until_one_ends
+from cluster.agents.runner.status import AgentActivity, AgentStatus
+from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Unavailable
-from swoosh.hlc import time_text
-from swoosh.text import legible
+from swoosh.hlc import format_timestamp
+from swoosh.text import replace_unprintable
 
-REFRESH_SECONDS = 1.0
+REFRESH_INTERVAL_SECONDS = 1.0
 
 
-class Display(Protocol):
-    """Where the user sees a run."""
+class RunDisplay(Protocol):
+    """Shows the messages and the live summary of a run to the user."""
 
     def say(self, text: str) -> None:
         """Print a message."""
         ...
 
     def show(self, record: RunRecord, agents: Sequence[AgentStatus], now: float) -> None:
-        """Draw the live summary anew. ``now`` is a reading of the monotonic clock."""
+        """Redraw the live summary. ``now`` is a reading of the monotonic clock."""
         ...
 
     def started(self, log: Path) -> None:
-        """The start has succeeded, and everything runs. With ``--detach``, the terminal is given back now."""
+        """Signal that the start has succeeded and everything is running. With ``--detach``, release the terminal."""
         ...
 
 
-class Log:
-    """Says things both on the display and in the log file."""
+class RunLog:
+    """Writes messages both to the display and to the log file."""
 
-    def __init__(self, home: Home, display: Display, clock: Clock) -> None:
-        self.path, self._display, self._clock = log_file(home), display, clock
+    def __init__(self, home: Home, display: RunDisplay, clock: Clock) -> None:
+        self.path, self._display, self._clock = up_log_path(home), display, clock
         if self.path.exists() and self.path.stat().st_size > LOG_BYTES_MAX:
             self.path.replace(self.path.with_suffix(".log.1"))
 
     def say(self, text: str, *, shown: str | None = None) -> None:
-        """Show a message, and log it. The display gets ``shown`` instead, which may contain a secret."""
-        self.write(text)
+        """Display a message and log it. If ``shown`` is given, display that instead; it may contain a secret."""
+        self.write_to_file(text)
         self._display.say(shown or text)
 
-    def write(self, text: str) -> None:
-        """Only log it."""
+    def write_to_file(self, text: str) -> None:
+        """Append a message to the log file without displaying it."""
         with suppress(OSError), self.path.open("a", encoding="utf-8") as file:
-            file.write(f"{time_text(self._clock.wall_us() // 1000)[:19]}Z {legible(text)}\n")
+            file.write(f"{format_timestamp(self._clock.wall_us() // 1000)[:19]}Z {replace_unprintable(text)}\n")
 
 
-class Monitor:
-    """Keeps the record of one run. ``agents_started`` is set when the first agent reports what it does.
+class RunMonitor:
+    """Keeps the record of one run up to date. ``agents_started`` is set when the first agent reports its status.
 
     Args:
-        notices: asks the drivers for their notices.
+        notices: collects the drivers' notices.
     """
 
     def __init__(
@@ -79,19 +79,19 @@ class Monitor:
         home: Home,
         board: Board,
         record: RunRecord,
-        log: Log,
+        log: RunLog,
         clock: Clock,
-        notices: Callable[[], Iterable[Notice]],
+        notices: Callable[[], Iterable[UserNotice]],
     ) -> None:
         self._board, self._log, self._clock, self._ask_drivers = board, log, clock, notices
-        self._record, self._file = replace(record, started_ms=record.as_of_ms), records.RecordFile(home)
+        self._record, self._file = replace(record, started_ms=record.as_of_ms), records.RunRecordFile(home)
         self._agents: dict[str, AgentStatus] = {}
         self._recorded_agents: dict[str, LocalAgent] = {}
         self.agents_started = asyncio.Event()
-        self._store()
+        self._store_record()
 
-    def observe(self, status: AgentStatus) -> None:
-        """Note what an agent does. If the run ends while it is paused, the report still gives the reason."""
+    def record_agent_status(self, status: AgentStatus) -> None:
+        """Record an agent's status. If the run ends while the agent is paused, the report still gives the reason."""
         self._agents[status.agent] = status
         self.agents_started.set()
         old = self._recorded_agents.get(status.agent)
@@ -101,18 +101,18 @@ class Monitor:
         )
         if new.is_halted:
             self._recorded_agents[new.name] = new
-        elif not (old and old.is_halted and new.activity is Activity.STOPPED):
+        elif not (old and old.is_halted and new.activity is AgentActivity.STOPPED):
             self._recorded_agents[new.name] = dataclasses.replace(new, detail="")  # no write for each tool call
 
-    def notices(self) -> tuple[Notice, ...]:
-        """The notices that hold now, each with the time at which it was first seen."""
+    def notices(self) -> tuple[UserNotice, ...]:
+        """Return the current notices, each with the time at which it was first seen."""
         since = {each.key: each.since_ms for each in self._record.notices}
         return tuple(
             replace(each, since_ms=each.since_ms or since.get(each.key, self._now_ms)) for each in self._ask_drivers()
         )
 
     async def follow_board(self) -> None:
-        """Tell what happens on the board, until this is cancelled."""
+        """Report changes of the board until cancelled."""
         changed = asyncio.Event()
 
         async def listen() -> None:
@@ -123,39 +123,39 @@ class Monitor:
             while await changed.wait():  # one read serves all changes that have come meanwhile
                 changed.clear()
                 with suppress(Unavailable):  # the next change tells of this one, too
-                    await self._read_board()
+                    await self._update_from_board()
 
-        await until_one_ends(listen(), read())
+        await run_until_first_ends(listen(), read())
 
-    async def refresh(self, display: Display) -> None:
+    async def refresh_periodically(self, display: RunDisplay) -> None:
         """Draw the summary and store the record every second, until this is cancelled."""
         while True:
-            self._store()
+            self._store_record()
             display.show(self._record, list(self._agents.values()), self._clock.monotonic())
-            await self._clock.sleep(REFRESH_SECONDS)
+            await self._clock.sleep(REFRESH_INTERVAL_SECONDS)
 
     async def finish(self, state: RunState, error: str | None) -> RunRecord:
         """Record the end of the run, with the board as the agents have left it."""
         with suppress(ClientError, TimeoutError):
-            await within(self._clock, records.ASK_SECONDS, self._read_board())
+            await run_with_timeout(self._clock, records.BOARD_READ_TIMEOUT_SECONDS, self._update_from_board())
         self._record = replace(self._record, state=state, error=error)
-        self._store()
+        self._store_record()
         return self._record
 
     @property
     def _now_ms(self) -> int:
         return self._clock.wall_us() // 1000
 
-    async def _read_board(self) -> None:
+    async def _update_from_board(self) -> None:
         snapshot = await self._board.snapshot()
-        for line in news(self._record.board, snapshot.board, self._agents):
+        for line in describe_board_changes(self._record.board, snapshot.board, self._agents):
             self._log.say(line)
-        self._record = records.updated(self._record, snapshot, self._now_ms)
+        self._record = records.apply_board_snapshot(self._record, snapshot, self._now_ms)
         if snapshot.pools.keys() - self._record.names.keys():
             names = await self._board.names()
             self._record = replace(self._record, names={each: names.get(each, each) for each in snapshot.pools})
 
-    def _store(self) -> None:
+    def _store_record(self) -> None:
         agents, notices = tuple(self._recorded_agents.values()), self.notices()
         if (agents, notices) != (self._record.agents, self._record.notices):
             self._record = replace(self._record, agents=agents, notices=notices)

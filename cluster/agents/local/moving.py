@@ -8,21 +8,23 @@ from typing import NamedTuple
 
 from cluster.agents.copies import find_original, record_identity
 from cluster.agents.home import Home, Membership
-from cluster.agents.local.background import exclusively, refuse_agents
-from cluster.agents.local.files import former_nodes_folder, listen_file
-from cluster.runtime.durable import sync_names
-from cluster.security.key_tokens import token_for
+from cluster.agents.local.background import hold_up_lock, reject_agent_callers
+from cluster.agents.local.files import former_nodes_folder, listen_address_path
+from cluster.runtime.durable import sync_directory
+from cluster.security.key_tokens import create_read_token
 
 
 class NewCluster(NamedTuple):
-    """A cluster whose files have been made. It need not run yet."""
+    """Identifies a cluster whose files have been created. It need not be running yet."""
 
     cluster_id: str
     endpoints: tuple[str, ...]
 
 
-def move(home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> NewCluster:
-    """Have a cluster made in ``directory`` from the repository's nodes, and make the repository a member of it.
+def move_to_new_cluster(
+    home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], NewCluster]
+) -> NewCluster:
+    """Create a cluster in ``directory`` from the repository's nodes, and make the repository a member of it.
 
     The old nodes are kept, but `swoosh up` no longer starts them: two clusters would each continue the history.
 
@@ -30,7 +32,7 @@ def move(home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], N
         OSError: `swoosh up` is running, or a file cannot be read or written.
         ValueError: the repository has no cluster of its own.
     """
-    refuse_agents(home, "move")
+    reject_agent_callers(home, "move")
     project, nodes, former = home.membership().project, home.nodes_folder, former_nodes_folder(home)
     if not nodes.exists():
         raise ValueError(
@@ -38,12 +40,12 @@ def move(home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], N
         )
     if former.exists():
         raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
-    with exclusively(home):
+    with hold_up_lock(home):
         key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
         home.hide_from_agents(directory)
         record_identity(home, is_new=find_original(home) is not None)
         nodes.rename(former)
-        sync_names(home.folder)
-        home.join(Membership(made.endpoints, project), key, token_for(key, made.cluster_id))
-        listen_file(home).unlink(missing_ok=True)
+        sync_directory(home.folder)
+        home.join(Membership(made.endpoints, project), key, create_read_token(key, made.cluster_id))
+        listen_address_path(home).unlink(missing_ok=True)
     return made

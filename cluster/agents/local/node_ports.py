@@ -12,31 +12,34 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.home import Home, user_cache_folder
-from cluster.agents.local.server import Server
-from cluster.network.node_list import SUMMARY, NodeList
-from cluster.network.ports import is_taken
-from cluster.runtime.durable import new_file
+from cluster.agents.local.server import ServerOperations
+from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
+from cluster.network.ports import is_port_in_use
+from cluster.runtime.durable import replace_file_atomically
 from swoosh import canonical
 
 FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
 
 
-def choose_base_port(home: Home, wanted: int | None, nodes: int, server: Server, avoid: Collection[int] = ()) -> int:
-    """The port before that of the first node. Unless the user has named that, two repositories never get the same, even
-    if only one of them is up.
+def choose_base_port(
+    home: Home, wanted: int | None, nodes: int, server: ServerOperations, avoid: Collection[int] = ()
+) -> int:
+    """Choose the port just below the first node's port.
+
+    Unless the user has named a port, two repositories never get the same one, even if only one of them is running.
 
     Raises:
-        OSError: none is free.
+        OSError: no port is free.
     """
 
     def is_ours(base_port: int) -> bool:
-        return {*server.ports(base_port, nodes)}.isdisjoint(avoid) and reserve(home, base_port)
+        return {*server.ports(base_port, nodes)}.isdisjoint(avoid) and reserve_base_port(home, base_port)
 
-    return free_base_port(wanted, nodes, server, is_ours)
+    return find_free_base_port(wanted, nodes, server, is_ours)
 
 
-def free_base_port(
-    wanted: int | None, nodes: int, server: Server, may_use: Callable[[int], bool] = lambda _: True
+def find_free_base_port(
+    wanted: int | None, nodes: int, server: ServerOperations, may_use: Callable[[int], bool] = lambda _: True
 ) -> int:
     """Return the port before the ``wanted`` one, or else the first of the usual base ports that the caller ``may_use``.
 
@@ -45,20 +48,23 @@ def free_base_port(
     """
     used: list[int] = []
     for base_port in [wanted - 1] if wanted else range(FIRST_PORT, LAST_PORT, PORTS_APART):
-        used = taken(server.ports(base_port, nodes))
+        used = find_ports_in_use(server.ports(base_port, nodes))
         if not used and (wanted or may_use(base_port)):
             return base_port
     why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
     raise OSError(f"{why}; choose another one with --port. Each node also needs the port that is 100 higher")
 
 
-def taken(ports: Sequence[int]) -> list[int]:
-    """Those of the ports on which a program listens."""
-    return [port for port in ports if is_taken(("127.0.0.1", port))]
+def find_ports_in_use(ports: Sequence[int]) -> list[int]:
+    """Return those of the ports on which a program is listening."""
+    return [port for port in ports if is_port_in_use(("127.0.0.1", port))]
 
 
-def reserve(home: Home, base_port: int) -> bool:
-    """Reserve these ports for the repository, in place of earlier ones. Returns False if another one has them."""
+def reserve_base_port(home: Home, base_port: int) -> bool:
+    """Reserve this base port for the repository, in place of any earlier one.
+
+    Return False if another repository has it.
+    """
     link = user_cache_folder() / "ports" / str(base_port)
     link.parent.mkdir(parents=True, exist_ok=True)
     if link.is_symlink() and not (link / home.up_lock.name).exists():  # its repository is gone
@@ -71,43 +77,45 @@ def reserve(home: Home, base_port: int) -> bool:
     return link.readlink() == home.folder
 
 
-def ports_of(folder: Path) -> list[int]:
-    """The ports of the nodes in this folder."""
-    nodes = NodeList.read(folder / SUMMARY).nodes
+def read_node_ports(folder: Path) -> list[int]:
+    """Return the ports of the nodes in this folder."""
+    nodes = NodeList.read(folder / NODE_LIST_FILE_NAME).nodes
     return [int(address.rpartition(":")[2]) for node in nodes for address in (node.http, node.peer)]
 
 
-def write_ports(folder: Path, ports: Sequence[int], prefix: str = "") -> Path:
-    """Give the nodes in this folder these ports, and keep their other settings. Returns the file that lists them.
+def write_node_ports(folder: Path, ports: Sequence[int], prefix: str = "") -> Path:
+    """Write these ports into the files of the nodes in this folder, and keep their other settings.
 
-    With a ``prefix``, the files stay as they are, and copies with that prefix get the ports.
+    Return the file that lists the nodes.
+
+    With a ``prefix``, leave the files unchanged, and write the ports into copies with that prefix.
 
     Raises:
         ValueError: an address is written in a form that cannot be changed here.
     """
-    summary = json.loads((folder / SUMMARY).read_bytes())
+    summary = json.loads((folder / NODE_LIST_FILE_NAME).read_bytes())
     members = {("members", node["id"]): port for node, port in zip(summary["nodes"], ports[1::2], strict=True)}
     for node, http, peer in zip(summary["nodes"], ports[::2], ports[1::2], strict=True):
         config = Path(node["config"])
         text = (folder / config).read_bytes()
         for (table, key), port in {("http", "listen"): http, ("peer", "listen"): peer, **members}.items():
-            text = _with_port(text, table, key, port)
+            text = _replace_port_in_toml(text, table, key, port)
             if b":%d" % port not in text:
                 raise ValueError(f'{folder / config}: write {table}.{key} as `{key} = "HOST:PORT"` below `[{table}]`')
         node["config"] = str(config.with_name(prefix + config.name))
         node |= {way: f"{node[way].rpartition(':')[0]}:{port}" for way, port in (("http", http), ("peer", peer))}
-        _update(folder / node["config"], text)
-    _update(folder / (prefix + SUMMARY), canonical.encode(summary))
-    return folder / (prefix + SUMMARY)
+        _write_if_changed(folder / node["config"], text)
+    _write_if_changed(folder / (prefix + NODE_LIST_FILE_NAME), canonical.encode(summary))
+    return folder / (prefix + NODE_LIST_FILE_NAME)
 
 
-def _with_port(toml: bytes, table: str, key: str, port: int) -> bytes:
+def _replace_port_in_toml(toml: bytes, table: str, key: str, port: int) -> bytes:
     """Change the port in one address. The user may have added settings and comments, so the rest is not rewritten."""
     up_to_port = rf"""^(\[{table}\].*\n(?:(?!\[).*\n)*?[ \t]*{re.escape(key)} *= *["'][^"']*:)\d+"""
     return re.sub(up_to_port.encode(), rb"\g<1>%d" % port, toml, count=1, flags=re.MULTILINE)
 
 
-def _update(path: Path, data: bytes) -> None:
+def _write_if_changed(path: Path, data: bytes) -> None:
     if not path.exists() or path.read_bytes() != data:
-        with new_file(path) as draft:
+        with replace_file_atomically(path) as draft:
             draft.write_bytes(data)

@@ -1,4 +1,4 @@
-"""The nodes of a cluster that `swoosh up` or `swoosh dev` runs on this machine, each a process of its own."""
+"""Runs the nodes of a cluster for `swoosh up` or `swoosh dev` on this machine, each in its own process."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
-from cluster.agents.local.sharing import Address, local_endpoint, node_variables
-from cluster.agents.local.supervisor import Restarts, Service, Supervisor
+from cluster.agents.local.sharing import IpAddress, build_listen_variables, resolve_local_endpoint
+from cluster.agents.local.supervisor import RestartPolicy, ServiceSupervisor, SupervisedService
 from cluster.agents.names import wait_for_lock
-from cluster.network.node_list import NodeList, serve_command
+from cluster.network.node_list import NodeList, build_serve_command
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.together import run_until_first_ends
 
-_USUAL_RESTARTS = Restarts()
+_DEFAULT_RESTART_POLICY = RestartPolicy()
 
 
 class LocalNodes:
@@ -30,24 +30,24 @@ class LocalNodes:
         clock: Clock,
         say: Callable[[str], None],
         hosts: Sequence[str] = (),
-        listen: Address | None = None,
+        listen: IpAddress | None = None,
         *,
-        restarts: Restarts = _USUAL_RESTARTS,
+        restarts: RestartPolicy = _DEFAULT_RESTART_POLICY,
         variables: Mapping[str, str] | None = None,
     ) -> None:
         self._folder, listed = summary.parent, NodeList.read(summary)
-        self._supervisor = Supervisor(self._folder, restarts, clock, say)
+        self._supervisor = ServiceSupervisor(self._folder, restarts, clock, say)
         self.notices = self._supervisor.notices
         """By node: why it is not running."""
         self.cluster_id = listed.cluster_id
-        self.endpoints = tuple(local_endpoint(endpoint, listen) for endpoint in listed.endpoints)
+        self.endpoints = tuple(resolve_local_endpoint(endpoint, listen) for endpoint in listed.endpoints)
         self.names = tuple(node.id for node in listed.nodes)
         shared = {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts]), **(variables or {})}
         self._services = [
-            Service(
+            SupervisedService(
                 node.id,
-                serve_command(node.config),
-                shared | node_variables(node.http, listen),
+                build_serve_command(node.config),
+                shared | build_listen_variables(node.http, listen),
                 self._folder / f"{node.id}.log",
             )
             for node in listed.nodes
@@ -61,6 +61,6 @@ class LocalNodes:
         """
         lock = wait_for_lock(self._folder / RUNNING_LOCK)
         try:
-            await until_one_ends(*map(self._supervisor.keep, self._services))
+            await run_until_first_ends(*map(self._supervisor.keep_running, self._services))
         finally:
             os.close(lock)

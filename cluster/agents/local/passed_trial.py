@@ -13,39 +13,39 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.agents.local.files import trial_file
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.includes import included_files
-from cluster.agents.workspace.private import hooks_folder
-from cluster.agents.workspace.source import Source
-from cluster.runtime.durable import new_file
-from swoosh.errors import UNREADABLE
-from swoosh.hashing import digest_hex
+from cluster.agents.local.files import passed_trial_path
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.includes import list_included_files
+from cluster.agents.workspace.private import find_hooks_folder
+from cluster.agents.workspace.source import SourceRepository
+from cluster.runtime.durable import replace_file_atomically
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.hashing import compute_hex_digest
 from swoosh.state import TaskRules
 
 
 class PassedTrial(msgspec.Struct, frozen=True):
-    """The digest of a trial's inputs, and its warnings."""
+    """Stores the digest of a passed trial run's inputs, and its warnings."""
 
     inputs: str
     warnings: tuple[str, ...]
 
 
-async def inputs_of(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float) -> str:
-    """A digest of files, commands, sandbox, hooks and programs."""
-    source = await Source.read(workspaces.home.top, workspaces.home.git_folder)
+async def hash_trial_inputs(workspaces: WorkspaceFactory, commit: str, rules: TaskRules, seconds: float) -> str:
+    """Return a digest of everything that a trial run depends on: files, commands, sandbox, hooks and programs."""
+    source = await SourceRepository.read(workspaces.home.top, workspaces.home.git_folder)
     files = [
         *map(Path, os.get_exec_path()),
-        *sorted(hooks_folder(source).glob("*")),
+        *sorted(find_hooks_folder(source).glob("*")),
         source.git_folder / "info" / "exclude",
-        *(source.top / name for name in await included_files(source)),
+        *(source.top / name for name in await list_included_files(source)),
     ]
     tree = await source.git("rev-parse", f"{commit}^{{tree}}")
     settings = version("swoosh"), rules.setup, rules.check, rules.caches, workspaces.sandbox, seconds
-    return digest_hex("trial", ascii((tree, settings, [*map(_stamp, files)])).encode())
+    return compute_hex_digest("trial", ascii((tree, settings, [*map(_fingerprint_path, files)])).encode())
 
 
-def _stamp(path: Path) -> tuple[object, ...]:
+def _fingerprint_path(path: Path) -> tuple[object, ...]:
     try:
         stat = path.stat()
     except OSError:
@@ -54,16 +54,16 @@ def _stamp(path: Path) -> tuple[object, ...]:
     return path, sorted(path.glob("[!.]*")) if path.is_dir() else (stat.st_size, stat.st_mode, stat.st_mtime_ns)
 
 
-def recall(home: Home, inputs: str) -> PassedTrial | None:
-    """The last trial that passed, if it had these inputs."""
+def load_passed_trial(home: Home, inputs: str) -> PassedTrial | None:
+    """Return the last trial that passed, if it had these inputs."""
     try:
-        last = msgspec.json.decode(trial_file(home).read_bytes(), type=PassedTrial)
-    except (OSError, *UNREADABLE):
+        last = msgspec.json.decode(passed_trial_path(home).read_bytes(), type=PassedTrial)
+    except (OSError, *DECODE_OR_DEPTH_ERRORS):
         return None
     return last if last.inputs == inputs else None
 
 
-def remember(home: Home, trial: PassedTrial) -> None:
-    """Store it. If that fails, the next start only takes longer."""
-    with suppress(OSError), new_file(trial_file(home)) as draft:
+def save_passed_trial(home: Home, trial: PassedTrial) -> None:
+    """Store a passed trial. Ignore a failure to write, which only makes the next start slower."""
+    with suppress(OSError), replace_file_atomically(passed_trial_path(home)) as draft:
         draft.write_bytes(msgspec.json.encode(trial))

@@ -11,32 +11,40 @@ from msgspec.structs import replace
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
-from cluster.agents.local.server import Server
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.rules import LOWERED, approved_enough
-from cluster.agents.policy.startup.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
+from cluster.agents.local.server import ServerOperations
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON, find_sufficiently_approved_tasks
+from cluster.agents.policy.startup.start import (
+    ChangeRulesStep,
+    ConfigureRulesStep,
+    LimitFollowUpsStep,
+    ProjectRights,
+    SetBudgetsStep,
+    build_rule_steps,
+)
 from cluster.agents.take.manual_merge import list_commits_by_people
 from cluster.agents.take.untaken import list_untaken_work
-from cluster.network.repositories import repository_of
+from cluster.network.repositories import parse_repository_address
 from swoosh.client import Accepted, Board, Client, Outcome, Refused, Unavailable
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import TaskRules
 
-_START_TRIES = 4
+_HEALTH_CHECK_TRIES = 4
 
 
-async def default_base(home: Home, wanted: str | None) -> str:
-    """The branch on which agents begin, unless the board names one. It may be empty after the first start.
+async def choose_default_base(home: Home, wanted: str | None) -> str:
+    """Return the branch on which agents begin unless the board names one. After the first start, it may be empty.
 
     Raises:
-        GitError: there is no such branch, it has no commit, or git cannot make the target.
+        GitError: the branch does not exist, it has no commit, or git cannot create the target.
     """
     if await git_succeeds(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
         raise GitError(
-            f"{home.top} has a branch swoosh, so git cannot make {TARGET}; rename it: git branch -m swoosh NEW-NAME"
+            f"{home.top} has a branch swoosh, so git cannot make {DEFAULT_TARGET_BRANCH}; rename it: "
+            "git branch -m swoosh NEW-NAME"
         )
     branch = wanted or await git(home.top, "branch", "--show-current")
     if home.cluster_file.exists() and not wanted:
@@ -50,12 +58,14 @@ async def default_base(home: Home, wanted: str | None) -> str:
     return branch
 
 
-async def can_follow(home: Home, board: Board, base: str) -> bool:
-    """Whether a merger can move the target to a new base branch by itself, with no work to carry over."""
+async def can_follow_new_base(home: Home, board: Board, base: str) -> bool:
+    """Return whether a merger can move the target to a new base branch by itself, because no work has to be carried
+    over.
+    """
     seen, queue = await board.read_with_queue()
     if home.remote or not queue.following or queue.foreign:
         return False
-    return not await list_untaken_work(home, Seen(replace(seen.rules, base=base), seen.tasks), queue)
+    return not await list_untaken_work(home, BoardSnapshot(replace(seen.rules, base=base), seen.tasks), queue)
 
 
 async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
@@ -66,34 +76,38 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
     Raises:
         ValueError: saying how many commits, and what to do.
     """
-    tips = await Branches(home.git_folder, home.remote).tips(TARGET, base, *filter(None, [rules.base]))
-    if rules.target != TARGET or not {TARGET, base} <= tips.keys():
+    tips = await Branches(home.git_folder, home.remote).tips(DEFAULT_TARGET_BRANCH, base, *filter(None, [rules.base]))
+    if rules.target != DEFAULT_TARGET_BRANCH or not {DEFAULT_TARGET_BRANCH, base} <= tips.keys():
         return
-    ends = tips[base], tips[TARGET]
+    ends = tips[base], tips[DEFAULT_TARGET_BRANCH]
     more = len(await list_commits_by_people(home.git_folder, *ends))
     if rules.base in tips:
         more = int(await git(home.git_folder, "rev-list", "--count", "..".join(ends)))
     if more:
-        rename = f"branch -m {TARGET} OLD-NAME"
+        rename = f"branch -m {DEFAULT_TARGET_BRANCH} OLD-NAME"
         if home.remote:
-            rename = f"push {home.remote} {ends[1]}:refs/heads/OLD-NAME :{TARGET}"
+            rename = f"push {home.remote} {ends[1]}:refs/heads/OLD-NAME :{DEFAULT_TARGET_BRANCH}"
         raise ValueError(
-            f"{TARGET} has {more} commits that {base} lacks, and would bring them there. Merge them first if "
+            f"{DEFAULT_TARGET_BRANCH} has {more} commits that {base} lacks, and would bring them there. "
+            "Merge them first if "
             f"you need them; then let agents start again from {base}: git {rename}"
         )
 
 
-async def activate_chart(client: Client, server: Server, nodes: Sequence[str]) -> None:
-    """After an upgrade, put the statechart of this version into force. All nodes were just started with it."""
+async def activate_chart(client: Client, server: ServerOperations, nodes: Sequence[str]) -> None:
+    """Activate this version's statechart after an upgrade. All nodes have just been started with it."""
     chart_hash, version = server.chart()
-    if await _chart_in_force(client) != chart_hash:
+    if await _read_active_chart_hash(client) != chart_hash:
         inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
-        _require(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
+        _require_accepted(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
 
 
-async def _chart_in_force(client: Client) -> str:
-    """The first question to the nodes. On a busy machine, their start can take longer than the client waits."""
-    for _ in range(_START_TRIES - 1):
+async def _read_active_chart_hash(client: Client) -> str:
+    """Return the hash of the active statechart.
+
+    Retry, because this is the first request to the nodes, and on a busy machine they may start too slowly.
+    """
+    for _ in range(_HEALTH_CHECK_TRIES - 1):
         with suppress(Unavailable):
             return str((await client.health())["chart_hash"])
     try:
@@ -106,71 +120,73 @@ async def _chart_in_force(client: Client) -> str:
 
 
 async def create_project(client: Client, home: Home, project: str) -> None:
-    """Make the project unless it exists, and wait until it takes steps."""
-    about = {"brief": f"The tasks of {home.top.name}", "repository": await address_of(home)}
+    """Create the project unless it exists, and wait until it accepts steps."""
+    about = {"brief": f"The tasks of {home.top.name}", "repository": await read_repository_address(home)}
     folder = re.sub(r"[^\w.-]", "-", home.cache_folder.name, flags=re.ASCII)[-100:]  # it ends with digits of its own
     made = await client.propose("PROJECT_CREATED", project=project, inputs=about, idem_key=f"up:{project}:{folder}")
     if not (isinstance(made, Refused) and made.code in (Code.WRONG_PHASE, Code.IDEM_KEY_REUSED)):
-        _require(made)
+        _require_accepted(made)
     await client.ready(project)
 
 
-async def address_of(home: Home) -> str:
-    """The address by which helpers and webhooks know the repository.
+async def read_repository_address(home: Home) -> str:
+    """Return the address by which helpers and webhooks know the repository.
 
     That is the URL of the remote that machines share, or else of `origin`, without user name and password. A repository
-    without either is known by its folder.
+    with neither is known by its folder.
     """
     with suppress(GitError, ValueError):
         remote = await git(home.top, "remote", "get-url", home.remote or "origin")
         remote = str(home.top / remote) if remote.startswith(".") else remote
-        found = repository_of(re.sub(r"^(https?://)[^/]*@", r"\1", remote))
+        found = parse_repository_address(re.sub(r"^(https?://)[^/]*@", r"\1", remote))
         if home.remote or not found.startswith("file:"):
             return found
-    return repository_of(str(home.top))
+    return parse_repository_address(str(home.top))
 
 
-async def store_rules(board: Board, rights: Rights, before: TaskRules, wanted: TaskRules) -> None:
-    """Take the steps that ``rule_steps`` asks for.
+async def store_rules(board: Board, rights: ProjectRights, before: TaskRules, wanted: TaskRules) -> None:
+    """Propose the steps that change the project's rules to the ``wanted`` ones.
 
     Raises:
-        ValueError: the cluster refused one.
+        ValueError: the cluster refused a step.
     """
-    for step in rule_steps(rights, before, wanted, (await board.read()).rules):
+    for step in build_rule_steps(rights, before, wanted, (await board.read()).rules):
         match step:
-            case Configure(rules):
-                _require(await board.configure(rules))
-            case ChangeRules(setup, protected, caches):
+            case ConfigureRulesStep(rules):
+                _require_accepted(await board.configure(rules))
+            case ChangeRulesStep(setup, protected, caches):
                 outcome = await board.change_rules(setup=setup, protected=protected, caches=caches)
                 require_stored("--setup, --protect or --cache", outcome)
-            case SetBudgets(task, day):
+            case SetBudgetsStep(task, day):
                 require_stored("--task-budget or --day-budget", await board.set_budgets(task=task, day=day))
-            case LimitFollowUps(most):
+            case LimitFollowUpsStep(most):
                 require_stored("--follow-ups", await board.limit_follow_ups(most))
 
 
 def require_stored(options: str, outcome: Outcome) -> None:
     """Raise a ValueError that names these options, unless the step that stores them was accepted."""
     if not isinstance(outcome, Accepted):
-        raise ValueError(f"cannot store {options}: {why_not(outcome)}")
+        raise ValueError(f"cannot store {options}: {explain_unaccepted_step(outcome)}")
 
 
-async def accept_approved(client: Client, board: Board, say: Callable[[str], None]) -> None:
+async def accept_approved_submissions(client: Client, board: Board, say: Callable[[str], None]) -> None:
     """Accept the waiting submissions that have enough approvals, now that fewer are needed."""
     seen = await board.read()
-    if not approved_enough(seen, seen.rules.approvals):
+    if not find_sufficiently_approved_tasks(seen, seen.rules.approvals):
         return
     state = await client.state(CLUSTER, projection=["Identities"])
     identities = state.projection["Identities"]["Entries"] if state else {}
     revoked = [who for who, identity in identities.items() if identity["Revoked"]]
-    for name in approved_enough(seen, seen.rules.approvals, revoked):
+    for name in find_sufficiently_approved_tasks(seen, seen.rules.approvals, revoked):
         task = seen.tasks[name]
-        outcome = await board.judge(name, task.commit or task.evidence, "approve", LOWERED)
+        outcome = await board.judge(name, task.commit or task.evidence, "approve", APPROVALS_LOWERED_REASON)
         if not isinstance(outcome, Accepted):
-            say(f"{name} still awaits a review, although {LOWERED}: {why_not(outcome)}")
+            say(
+                f"{name} still awaits a review, although {APPROVALS_LOWERED_REASON}: {explain_unaccepted_step(outcome)}"
+            )
 
 
-def _require(outcome: Outcome) -> None:
+def _require_accepted(outcome: Outcome) -> None:
     """Raise a ValueError with the reason unless the step was accepted."""
     if not isinstance(outcome, Accepted):
-        raise ValueError(why_not(outcome))
+        raise ValueError(explain_unaccepted_step(outcome))

@@ -1,4 +1,4 @@
-"""What `swoosh up` needs from the server side of SWOOSH.
+"""Defines what `swoosh up` needs from the server side of SWOOSH.
 
 The agent layer is a client, and imports no code of the nodes. The command passes in an object with these methods.
 """
@@ -12,15 +12,15 @@ from typing import Protocol
 from swoosh.client import Board, Client
 
 
-class Server(Protocol):
-    """Makes a cluster on this machine, and serves councils. Node 1 listens on the port after ``base_port``."""
+class ServerOperations(Protocol):
+    """Creates a cluster on this machine, and serves councils. Node 1 listens on the port after ``base_port``."""
 
     def ports(self, base_port: int, nodes: int) -> list[int]:
-        """All ports that such a cluster listens on."""
+        """Return all ports on which a cluster with this base port and size listens."""
         ...
 
     def create(self, folder: Path, base_port: int, nodes: int) -> Path:
-        """Write the files of a new cluster, which takes only signed proposals. Returns the file of the user's key."""
+        """Write the files of a new cluster that accepts only signed proposals. Return the path of the user's key."""
         ...
 
     def renew_license(self, folder: Path, cluster_id: str) -> None:
@@ -28,7 +28,7 @@ class Server(Protocol):
         ...
 
     def chart(self) -> tuple[str, str]:
-        """Hash and version of the newest statechart that the nodes know."""
+        """Return the hash and the version of the newest statechart that the nodes know."""
         ...
 
     async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:

@@ -16,93 +16,97 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.git.remote import RefUpdate
 from cluster.agents.home import Home
-from cluster.agents.local.files import listen_file
-from cluster.agents.local.records import load
-from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
-from cluster.runtime.durable import new_file
+from cluster.agents.local.files import listen_address_path
+from cluster.agents.local.records import load_run_record
+from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
+from cluster.runtime.durable import replace_file_atomically
 
-Address = IPv4Address | IPv6Address
-_OURS = "refs/heads/swoosh/"
-_UNDECIDED = (f"{_OURS}tasks/", f"{_OURS}kept/")
-"""All other branches have only the user's commits and accepted work."""
-HOW_TO_LISTEN = (
+IpAddress = IPv4Address | IPv6Address
+_SWOOSH_BRANCH_PREFIX = "refs/heads/swoosh/"
+_UNACCEPTED_WORK_PREFIXES = (f"{_SWOOSH_BRANCH_PREFIX}tasks/", f"{_SWOOSH_BRANCH_PREFIX}kept/")
+"""Branches with these prefixes may hold unaccepted work. All others have only the user's commits and accepted work."""
+LISTEN_INSTRUCTIONS = (
     "Stop `swoosh up`, and start it with --listen ADDRESS: this machine's IP address in your network or VPN, 0.0.0.0 "
     "for all of them, or 127.0.0.1 behind a tunnel"
 )
 
 
-def listen_address(home: Home) -> Address | None:
-    """Where the repository's nodes listen for other machines; None if they do not.
+def read_listen_address(home: Home) -> IpAddress | None:
+    """Return the address at which the repository's nodes listen for other machines, or None if they do not.
 
     Raises:
         ValueError: the file is damaged.
     """
-    return ip_address(listen_file(home).read_text().strip()) if listen_file(home).exists() else None
+    return ip_address(listen_address_path(home).read_text().strip()) if listen_address_path(home).exists() else None
 
 
-def choose_address(home: Home, wanted: str | None) -> Address | None:
-    """Where the nodes listen in this run. ``wanted`` is remembered: an IP address, or empty to stop listening.
+def choose_listen_address(home: Home, wanted: str | None) -> IpAddress | None:
+    """Return the address at which the nodes listen in this run, and remember ``wanted``: an IP address, or empty to
+    stop listening.
 
     Raises:
         OSError: this machine does not have the address.
     """
     if wanted == "":
-        listen_file(home).unlink(missing_ok=True)
-    address = ip_address(wanted) if wanted else listen_address(home)
-    if address is not None and not _is_of_this_machine(address):
+        listen_address_path(home).unlink(missing_ok=True)
+    address = ip_address(wanted) if wanted else read_listen_address(home)
+    if address is not None and not _is_local_address(address):
         raise OSError(f"this machine has no address {address}; name another with --listen, or none: --listen ''")
     if wanted:
-        with new_file(listen_file(home)) as draft:
+        with replace_file_atomically(listen_address_path(home)) as draft:
             draft.write_text(f"{address}\n")
     return address
 
 
-def node_variables(endpoint: str, listen: Address | None) -> dict[str, str]:
-    """The settings that make the node with this endpoint listen for other machines."""
-    return {"SWOOSH_HTTP_LISTEN": _with_port_of(endpoint, listen), "SWOOSH_HTTP_READERS": "keys"} if listen else {}
+def build_listen_variables(endpoint: str, listen: IpAddress | None) -> dict[str, str]:
+    """Return the environment variables that make the node with this endpoint listen for other machines."""
+    return (
+        {"SWOOSH_HTTP_LISTEN": _format_host_and_port(endpoint, listen), "SWOOSH_HTTP_READERS": "keys"} if listen else {}
+    )
 
 
-def local_endpoint(endpoint: str, listen: Address | None) -> str:
-    """Where this machine reaches the node with this endpoint, while it listens for others at ``listen``."""
+def resolve_local_endpoint(endpoint: str, listen: IpAddress | None) -> str:
+    """Return the URL at which this machine reaches a node while that listens for other machines at ``listen``."""
     if listen is not None and listen.is_unspecified:
         listen = ip_address("127.0.0.1" if listen.version == 4 else "::1")
-    return f"http://{_with_port_of(endpoint, listen)}" if listen else endpoint
+    return f"http://{_format_host_and_port(endpoint, listen)}" if listen else endpoint
 
 
-def _with_port_of(endpoint: str, address: Address) -> str:
+def _format_host_and_port(endpoint: str, address: IpAddress) -> str:
     host = str(address) if address.version == 4 else f"[{address}]"
     return f"{host}:{urlsplit(endpoint).port}"
 
 
-def endpoints_for_others(home: Home, endpoints: Sequence[str]) -> tuple[str, ...]:
-    """The addresses at which other machines probably reach the cluster that this one reaches at ``endpoints``.
+def list_external_endpoints(home: Home, endpoints: Sequence[str]) -> tuple[str, ...]:
+    """Return the addresses at which other machines probably reach the cluster that this one reaches at ``endpoints``.
 
     Raises:
-        ValueError: the repository's own nodes do not listen for others.
+        ValueError: the repository's own nodes do not listen for other machines.
     """
-    address = listen_address(home)
+    address = read_listen_address(home)
     if address is None and home.nodes_folder.exists():
-        raise ValueError(f"no other machine can reach this cluster yet. {HOW_TO_LISTEN}. Then invite again")
+        raise ValueError(f"no other machine can reach this cluster yet. {LISTEN_INSTRUCTIONS}. Then invite again")
     if address is not None and address.is_unspecified:
         return tuple(f"http://{socket.gethostname()}:{urlsplit(each).port}" for each in endpoints)
     return tuple(endpoints)
 
 
 async def share_branches(home: Home, say: Callable[[str], None], remote: str = "origin") -> Home:
-    """Make ``remote`` the one where machines share their branches, and push the work so far. Nothing changes if they
-    share one already, or the repository lacks this one.
+    """Make ``remote`` the remote where machines share their branches, and push the existing work.
+
+    Change nothing if one is shared already, or if the repository lacks this remote.
 
     Raises:
-        GitError: the work cannot be pushed. The setting is then not made.
+        GitError: the work cannot be pushed. The setting then stays unchanged.
     """
     if home.remote or not await git_succeeds(home.top, "remote", "get-url", remote):
         return home
     listed = await git(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
     tips = dict(line.split() for line in listed.splitlines())
-    if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_OURS)]:
-        record = load(home)
-        decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNDECIDED)]
-        scan = Scan(record.rules.protected or () if record else ALL_PATHS, decided)
+    if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_SWOOSH_BRANCH_PREFIX)]:
+        record = load_run_record(home)
+        decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNACCEPTED_WORK_PREFIXES)]
+        scan = PushScanOptions(record.rules.protected or () if record else ALL_PATHS_PATTERNS, decided)
         try:
             await Branches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
         except GitError as error:
@@ -114,7 +118,7 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
     return home._replace(remote=remote)
 
 
-def _is_of_this_machine(address: Address) -> bool:
+def _is_local_address(address: IpAddress) -> bool:
     try:
         with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6) as probe:
             probe.bind((str(address), 0))

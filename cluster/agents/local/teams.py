@@ -1,29 +1,31 @@
-"""The workers and reviewers that `swoosh up --agent` starts."""
+"""Configures the workers and reviewers that `swoosh up --agent` starts."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.readiness import check_agents
 from cluster.agents.policy.attempts.memory import MB
-from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
-from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, reviewers_for
-from cluster.agents.policy.scheduling.routing import label_options
-from cluster.agents.policy.status.usage import budget_setting
-from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
-from cluster.agents.runner.pool import Options
-from cluster.agents.runner.start import Team
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
+from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, compute_reviewer_count
+from cluster.agents.policy.scheduling.routing import build_label_options
+from cluster.agents.policy.status.usage import format_budget_setting
+from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
+from cluster.agents.runner.pool import PoolOptions
+from cluster.agents.runner.start import AgentTeam
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole, Budget
 
 
 @dataclass(frozen=True, slots=True)
-class Agents:
-    """What the options say about agents. ``worker`` and ``reviewer`` are values such as ``claude --model opus``.
+class AgentOptions:
+    """Holds the command-line options for agents.
+
+    ``worker`` and ``reviewer`` are values such as ``claude --model opus``.
 
     Raises:
         ValueError: one of them is unknown or not installed.
@@ -41,18 +43,21 @@ class Agents:
     evidence: EvidenceMode = EvidenceMode.ON
 
     def __post_init__(self) -> None:
-        adapter_for(self.worker)
-        adapter_for(self.reviewer)
+        create_adapter(self.worker)
+        create_adapter(self.reviewer)
 
-    async def check(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
-        """What to tell the user before they start. Raises RepositoryError if one of them could run no command."""
-        adapters = map(adapter_for, dict.fromkeys((self.worker, self.reviewer)))
+    async def check_readiness(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
+        """Check the agents, and return the messages to show before they start.
+
+        Raise RepositoryError if one of them cannot run any command.
+        """
+        adapters = map(create_adapter, dict.fromkeys((self.worker, self.reviewer)))
         return await check_agents(adapters, home.top, sandbox, clock)
 
     @property
-    def pool_options(self) -> Options:
-        """How they work."""
-        return Options(
+    def pool_options(self) -> PoolOptions:
+        """Return the options for the pool that runs these agents."""
+        return PoolOptions(
             until_done=self.until_done,
             labels=self.labels,
             evidence=self.evidence,
@@ -60,37 +65,39 @@ class Agents:
             run_budget=self.run_budget,
         )
 
-    def teams(self, home: Home, approvals: int, clock: Clock) -> list[Team]:
-        """The workers, and the reviewers if tasks need approvals.
+    def build_teams(self, home: Home, approvals: int, clock: Clock) -> list[AgentTeam]:
+        """Build the team of workers, and a team of reviewers if tasks need approvals.
 
         If both have the same command, they share its launcher, and so pause together at a limit.
         """
         logs = home.folder / "logs"
         launchers = {
             spec: ProcessLauncher(
-                adapter_for(spec),
+                create_adapter(spec),
                 logs,
                 clock,
                 seconds=self.seconds,
-                silence=SILENCE_SECONDS,
+                silence=SILENCE_TIMEOUT_SECONDS,
                 allows_commands=self.allows_commands,
             )
             for spec in (self.worker, self.reviewer)
         }
-        workers = Team(launchers[self.worker], AttemptRole.WORK, self.count)
-        reviewers = Team(launchers[self.reviewer], AttemptRole.REVIEW, reviewers_for(self.count, approvals))
+        workers = AgentTeam(launchers[self.worker], AttemptRole.WORK, self.count)
+        reviewers = AgentTeam(
+            launchers[self.reviewer], AttemptRole.REVIEW, compute_reviewer_count(self.count, approvals)
+        )
         return [workers, reviewers] if reviewers.count else [workers]
 
-    def options(self, sandbox: SandboxMode | None) -> tuple[str, ...]:
-        """The options of `swoosh up` that start the same agents again. Defaults are left out."""
+    def to_command_line(self, sandbox: SandboxMode | None) -> tuple[str, ...]:
+        """Return the options of `swoosh up` that start the same agents again, without defaults."""
         words = ["--agent", self.worker]
         words += ["--reviewer", self.reviewer] if self.reviewer != self.worker else []
         words += ["--count", str(self.count)] if self.count != WORKERS else []
-        words += label_options(self.labels)
+        words += build_label_options(self.labels)
         words += ["--evidence", self.evidence.value] if self.evidence is not EvidenceMode.ON else []
         words += ["--timeout", f"{self.seconds:g}"] if self.seconds != ATTEMPT_SECONDS else []
         words += ["--until-done"] if self.until_done else []
-        words += [ALLOW_COMMANDS] if self.allows_commands else []
+        words += [ALLOW_COMMANDS_FLAG] if self.allows_commands else []
         words += ["--memory", f"{self.memory // MB}MB"] if self.memory else []
-        words += ["--run-budget", budget_setting(self.run_budget)] if self.run_budget else []
+        words += ["--run-budget", format_budget_setting(self.run_budget)] if self.run_budget else []
         return (*words, "--sandbox", sandbox.value) if sandbox else tuple(words)

@@ -19,49 +19,54 @@ from ipaddress import ip_address
 
 from cluster.agents.home import Home
 from cluster.agents.local import records
-from cluster.agents.local.background import LOOK_SECONDS
-from cluster.agents.local.files import commands_lock, listen_file
-from cluster.agents.local.node_ports import ports_of, write_ports
+from cluster.agents.local.background import STOP_POLL_SECONDS
+from cluster.agents.local.files import commands_lock_path, listen_address_path
+from cluster.agents.local.node_ports import read_node_ports, write_node_ports
 from cluster.agents.local.nodes import LocalNodes
-from cluster.agents.local.server import Server
-from cluster.agents.local.supervisor import Restarts
+from cluster.agents.local.server import ServerOperations
+from cluster.agents.local.supervisor import RestartPolicy
 from cluster.agents.names import has_shared_lock
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_in_order
+from cluster.runtime.together import run_and_cancel_in_order
 
 
-async def serve_commands(home: Home, lock: int, server: Server, clock: Clock) -> None:
+async def serve_commands(home: Home, lock: int, server: ServerOperations, clock: Clock) -> None:
     """Run the nodes for as long as commands need them. ``lock`` is the descriptor that holds ``home.temporary_lock``.
 
     Raises:
         ServiceFailed, OSError, ValueError: they cannot run; the text says why.
     """
-    if not _are_needed(home):
+    if not _are_nodes_needed(home):
         return
-    summary = write_ports(home.nodes_folder, _free_ports(len(ports_of(home.nodes_folder))), "temporary-")
-    listen = ip_address("127.0.0.1") if listen_file(home).exists() else None  # so that reads still need a token
-    nodes = LocalNodes(summary, clock, lambda _: None, listen=listen, restarts=Restarts(waits_for_room=False))
+    summary = write_node_ports(
+        home.nodes_folder, _find_free_ports(len(read_node_ports(home.nodes_folder))), "temporary-"
+    )
+    listen = ip_address("127.0.0.1") if listen_address_path(home).exists() else None  # so that reads still need a token
+    nodes = LocalNodes(summary, clock, lambda _: None, listen=listen, restarts=RestartPolicy(waits_for_room=False))
     server.renew_license(home.nodes_folder, nodes.cluster_id)
     os.write(lock, " ".join(nodes.endpoints).encode())
     try:
-        await end_in_order(_until_unneeded(home, clock), nodes.run())
+        await run_and_cancel_in_order(_wait_until_unneeded(home, clock), nodes.run())
     finally:
         os.ftruncate(lock, 0)
 
 
-def _are_needed(home: Home) -> bool:
-    return has_shared_lock(commands_lock(home)) and not home.is_up
+def _are_nodes_needed(home: Home) -> bool:
+    return has_shared_lock(commands_lock_path(home)) and not home.is_up
 
 
-async def _until_unneeded(home: Home, clock: Clock) -> None:
-    """Wait, and then store the board, so that the report shows what the commands have changed."""
-    while _are_needed(home):
-        await clock.sleep(LOOK_SECONDS)
+async def _wait_until_unneeded(home: Home, clock: Clock) -> None:
+    """Wait until no command needs the nodes.
+
+    Then store the board, so that the report shows what the commands have changed.
+    """
+    while _are_nodes_needed(home):
+        await clock.sleep(STOP_POLL_SECONDS)
     with suppress(OSError):
-        if (record := records.load(home)) and (board := await records.read_board(home)):
-            records.RecordFile(home).store(records.updated(record, board, clock.wall_us() // 1000))
+        if (record := records.load_run_record(home)) and (board := await records.try_read_board(home)):
+            records.RunRecordFile(home).store(records.apply_board_snapshot(record, board, clock.wall_us() // 1000))
 
 
-def _free_ports(count: int) -> list[int]:
+def _find_free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]

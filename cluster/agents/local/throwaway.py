@@ -1,6 +1,6 @@
-"""Folders for clusters that exist only during one command, such as `swoosh dev` or `swoosh chaos`.
+"""Manages folders for clusters that exist only during one command, such as `swoosh dev` or `swoosh chaos`.
 
-A command locks its folder. If it is killed, the lock ends with it, and the next command removes the folder.
+A command locks its folder. If it is killed, the lock is released, and the next command removes the folder.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from cluster.agents.names import try_lock, wait_for_lock
 _PREFIX, _LOCK, _NODES = "throwaway-", "lock", "nodes"
 
 
-def state_folder(command: str) -> Path:
-    """Return the folder for what a command may leave behind when it is killed (XDG Base Directory Specification)."""
+def command_state_folder(command: str) -> Path:
+    """Return the XDG state folder for the files that a command may leave behind when it is killed."""
     return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").resolve() / "swoosh" / command
 
 
 @contextmanager
-def throwaway_folder(parent: Path) -> Iterator[Path]:
-    """Give a path for a new cluster, in a folder that only this user can read and that is removed after the block.
+def create_throwaway_folder(parent: Path) -> Iterator[Path]:
+    """Yield a path for a new cluster, in a folder that only this user can read and that is removed after the block.
 
     Raises:
-        OSError: the folder cannot be made.
+        OSError: the folder cannot be created.
     """
     parent.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
@@ -39,7 +39,7 @@ def throwaway_folder(parent: Path) -> Iterator[Path]:
         os.close(lock)
 
 
-def remove_abandoned(parent: Path) -> int:
+def remove_abandoned_folders(parent: Path) -> int:
     """Remove the folders of commands that were killed, and return their number."""
     removed = 0
     for nodes in list(parent.glob(f"{_PREFIX}*/{_NODES}")):  # a folder without it may not be locked yet
@@ -51,6 +51,9 @@ def remove_abandoned(parent: Path) -> int:
 
 
 def drop_swoosh_variables() -> None:
-    """Keep all SWOOSH_* variables from child processes. They may name the store and outside systems of a real node."""
+    """Remove all SWOOSH_* variables, so that child processes do not inherit them.
+
+    They may name the store and outside systems of a real node.
+    """
     for name in [name for name in os.environ if name.startswith("SWOOSH_")]:
         del os.environ[name]

@@ -1,7 +1,8 @@
-"""One run of `swoosh up`: starts the cluster, prepares the project, and runs merger and agents until it is stopped.
+"""Implements one run of `swoosh up`: it starts the cluster, prepares the project, and runs the merger and the agents
+until stopped.
 
-Everything that can be refused is refused before anything is made. When any part ends, for whatever reason, all others
-are stopped in order: first the agents, which need the cluster to give their tasks back, and the nodes last.
+Everything that can be refused is refused before anything is created. When any part ends, for whatever reason, all
+others are stopped in order: first the agents, which need the cluster to give their tasks back, and the nodes last.
 """
 
 from __future__ import annotations
@@ -20,71 +21,87 @@ from cluster.agents.home import Home, find_home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
-from cluster.agents.local.background import exclusively, refuse_agents
-from cluster.agents.local.delivery import Deliverer, settle_rule, without_forge
-from cluster.agents.local.files import no_check_file
-from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
-from cluster.agents.local.greeting import greeting
-from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes, rights_of
-from cluster.agents.local.monitor import Display, Log, Monitor
+from cluster.agents.local.background import hold_up_lock, reject_agent_callers
+from cluster.agents.local.delivery import DeliveryRunner, apply_delivery_options, format_missing_forge_warning
+from cluster.agents.local.files import no_check_marker_path
+from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
+from cluster.agents.local.greeting import build_ready_message
+from cluster.agents.local.membership import (
+    START_TIMEOUT_SECONDS,
+    JoinOptions,
+    LocalClusterOptions,
+    join_cluster,
+    prepare_local_nodes,
+    read_own_rights,
+)
+from cluster.agents.local.monitor import RunDisplay, RunLog, RunMonitor
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.local.records import last_base, load, report_on
-from cluster.agents.local.remote import wait_for_remote, why_away
-from cluster.agents.local.server import Server
+from cluster.agents.local.records import build_report_from_record, load_run_record, read_last_base_branch
+from cluster.agents.local.remote import diagnose_remote, wait_for_remote
+from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.local.supervisor import ServiceFailed
-from cluster.agents.local.teams import Agents
-from cluster.agents.local.trial import Confirm, Trials, TriedRules, first_commit, missing_commit
-from cluster.agents.local.unseen import UnseenFiles, start_folder, subfolder_warning
+from cluster.agents.local.teams import AgentOptions
+from cluster.agents.local.trial import (
+    ConfirmCallback,
+    TrialRunner,
+    TriedRules,
+    compute_start_commit,
+    find_unmerged_base_tip,
+)
+from cluster.agents.local.unseen import UncommittedFileFinder, format_subfolder_warning, resolve_start_folder
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.notifications.notifier import Notifier
-from cluster.agents.notifications.sending import check_urls
-from cluster.agents.page.address import page_url, token_of
-from cluster.agents.page.context import Page
-from cluster.agents.page.server import serving
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.notices import Notice, NoticeKind
-from cluster.agents.policy.plans.goals import NewGoal, standing
-from cluster.agents.policy.reports.notifications import with_end, with_failure
-from cluster.agents.policy.reports.report import Report, RunRecord, RunState
-from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_VARIABLE, RuleOptions, rules_with
-from cluster.agents.policy.startup.start import BoardOptions, Start, decide
-from cluster.agents.policy.status.usage import cost_warning
-from cluster.agents.runner.pool import OnlyGoal, Options
-from cluster.agents.runner.pusher import Pusher
+from cluster.agents.notifications.sending import check_notification_urls
+from cluster.agents.page.address import build_page_url, load_or_create_token
+from cluster.agents.page.context import PageContext
+from cluster.agents.page.server import serve_page
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.notices import NoticeKind, UserNotice
+from cluster.agents.policy.plans.goals import NewGoal, describe_goal_status
+from cluster.agents.policy.reports.notifications import add_run_ended_event, add_run_failed_event
+from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState
+from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_URLS_VARIABLE, RuleOptions, apply_rule_options
+from cluster.agents.policy.startup.start import BoardOptions, StartupDecision, decide_startup
+from cluster.agents.policy.status.usage import warn_of_money_only_budget
+from cluster.agents.runner.pool import GoalRestriction, PoolOptions
+from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
-from cluster.agents.workspace.sandbox import choose, default_mode
+from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
 from cluster.runtime.clock import Clock
-from cluster.runtime.process import stop_signal
-from cluster.runtime.together import end_all, end_in_order, until_one_ends
-from swoosh.budgets import day_of
+from cluster.runtime.process import catch_stop_signals
+from cluster.runtime.together import cancel_and_wait, run_and_cancel_in_order, run_until_first_ends
+from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
 from swoosh.state import TaskRules
 
-LOOK_SECONDS = 1.0
+TARGET_POLL_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
-"""Their text tells the user what to do."""
+"""These errors have a message that tells the user what to do."""
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
-    """What the user has asked for. ``plans`` are the files and folders with tasks, and ``tag`` one of Task Master's.
+class UpOptions:
+    """Holds the user's options for `swoosh up`.
 
-    ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
-    ``notify`` are the URLs for notifications, which hold secrets. With ``plan_only``, the id of a goal, one agent plans
-    for that goal, and no other work is done or merged. ``confirm`` asks the user a question, if one is present.
+    ``plans`` are the files and folders with tasks, and ``tag`` is a Task Master tag.
+
+    ``on_terminal`` means that the output goes to a terminal. Any other destination may store it, and so gets no token.
+    ``notify`` are the URLs for notifications, which contain secrets. With ``plan_only``, the id of a goal, one agent
+    plans for that goal, and no other work is done or merged. ``confirm`` asks the user a question, if a user is
+    present.
     """
 
     repository: Path
     plans: Sequence[Path]
     rules: RuleOptions
-    cluster: OwnCluster | Join
-    agents: Agents | None = None
+    cluster: LocalClusterOptions | JoinOptions
+    agents: AgentOptions | None = None
     sandbox: SandboxMode | None = None
     detached: bool = False
     page_port: int | None = None
@@ -95,75 +112,83 @@ class Request:
     forge: ForgeOptions = field(default_factory=ForgeOptions)
     tag: str | None = None
     check_seconds: float = CHECK_SECONDS
-    confirm: Confirm | None = None
+    confirm: ConfirmCallback | None = None
 
 
-async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
-    """Run until a signal comes, the agents are done, or something fails. Returns None if it is stopped while it starts.
+async def run_swoosh_up(
+    request: UpOptions, server: ServerOperations, display: RunDisplay, clock: Clock
+) -> RunReport | None:
+    """Run until a signal arrives, the agents are done, or something fails.
+
+    Return the report, or None if stopped during the start.
 
     Raises:
-        One of ``EXPECTED_ERRORS``, or a ClientError: it could not start. A later error is in the report.
+        One of ``EXPECTED_ERRORS``, or a ClientError: the start failed. A later error is in the report.
     """
-    os.environ.pop(NOTIFY_VARIABLE, None)  # no program that this one starts may inherit it
+    os.environ.pop(NOTIFY_URLS_VARIABLE, None)  # no program that this one starts may inherit it
     home = await find_home(request.repository)
-    refuse_agents(home, "up")
+    reject_agent_callers(home, "up")
     if request.notify:
-        await check_urls(request.notify, clock)
+        await check_notification_urls(request.notify, clock)
     on_sandbox = list[str]()
-    plans = await PlanSync.read(await PlanCheckout.of(home, request.tag), request.plans, request.rules.base, clock)
-    base = await project.default_base(home, request.rules.base)
+    plans = await PlanSync.read(
+        await PlanCheckout.from_home(home, request.tag), request.plans, request.rules.base, clock
+    )
+    base = await project.choose_default_base(home, request.rules.base)
     agents = request.agents
-    default = default_mode(has_adapter=agents is not None, allows_commands=bool(agents and agents.allows_commands))
-    sandbox = await choose(request.sandbox, default, on_sandbox.append)
-    on_agents = await agents.check(home, sandbox, clock) if agents else []
-    with exclusively(home):
-        log, own = _StartLog(home, display, clock), request.cluster
-        for text in (*plans.how_read(), *on_agents):
+    default = default_sandbox_mode(
+        has_adapter=agents is not None, allows_commands=bool(agents and agents.allows_commands)
+    )
+    sandbox = await choose_sandbox_mode(request.sandbox, default, on_sandbox.append)
+    on_agents = await agents.check_readiness(home, sandbox, clock) if agents else []
+    with hold_up_lock(home):
+        log, own = _StartupLog(home, display, clock), request.cluster
+        for text in (*plans.describe_parsing(), *on_agents):
             log.say(text)
         for text in on_sandbox:
             log.warn(text)
-        if (folder := start_folder(home, request.repository)).parts:
-            log.warn(subfolder_warning(folder))
-        forge = ForgeUse(home, request.forge, clock)
-        await forge.begin(request.rules.base or last_base(home) or base, log.say)
+        if (folder := resolve_start_folder(home, request.repository)).parts:
+            log.warn(format_subfolder_warning(folder))
+        forge = ForgeConnector(home, request.forge, clock)
+        await forge.prepare_start(request.rules.base or read_last_base_branch(home) or base, log.say)
         home = forge.home
-        if isinstance(own, Join):
-            await join(home, own, log.warn)
-            own = OwnCluster()
-        nodes = own_nodes(home, own, server, clock, log.warn)
+        if isinstance(own, JoinOptions):
+            await join_cluster(home, own, log.warn)
+            own = LocalClusterOptions()
+        nodes = prepare_local_nodes(home, own, server, clock, log.warn)
         if own.listen:
             home = forge.home = await share_branches(home, log.say)
-        stopped = asyncio.ensure_future(stop_signal())
+        stopped = asyncio.ensure_future(catch_stop_signals())
         running = [stopped]
         if nodes:
             log.say("Starting. This takes a few seconds.")
             running.append(asyncio.ensure_future(nodes.run()))
         try:
             async with (
-                open_client(home, home.key(), Policy(budget=START_SECONDS)) as client,
-                serving(home, request.page_port, clock, log.say, log.write) as (page, port),
+                open_client(home, home.key(), Policy(budget=START_TIMEOUT_SECONDS)) as client,
+                serve_page(home, request.page_port, clock, log.say, log.write_to_file) as (page, port),
             ):
-                notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)
-                run = _Run(
+                notifier = Notifier(request.notify, home, page.build_view_source, build_page_url(port), clock, log.say)
+                run = _UpRun(
                     request, forge, client, server, sandbox, display, log, clock, page, port, notifier, plans, nodes
                 )
-                preparing = asyncio.ensure_future(run.prepare(base))
+                preparing = asyncio.ensure_future(run.prepare_project(base))
                 try:
-                    await end_in_order(preparing, *map(asyncio.shield, running))
+                    await run_and_cancel_in_order(preparing, *map(asyncio.shield, running))
                 except (*EXPECTED_ERRORS, ClientError) as error:
                     await run.notify_of_end(str(error), stopped)
                     raise
                 if preparing.cancelled():
                     return None
-                record = await run.work(preparing.result(), stopped, running)
+                record = await run.run_components(preparing.result(), stopped, running)
                 await run.notify_of_end(record.error, stopped)
         finally:
-            await end_all(running)
-    return await report_on(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
+            await cancel_and_wait(running)
+    return await build_report_from_record(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
 
 
-class _StartLog(Log):
-    """Also keeps the warnings of the start, which the report repeats."""
+class _StartupLog(RunLog):
+    """Logs messages, and also keeps the startup warnings, which the report repeats."""
 
     warnings: tuple[str, ...] = ()
 
@@ -173,25 +198,25 @@ class _StartLog(Log):
 
 
 @dataclass(slots=True)
-class _Run:
-    """A run whose cluster is starting or running."""
+class _UpRun:
+    """Holds the state of one run of `swoosh up` whose cluster is starting or running."""
 
-    request: Request
-    forge: ForgeUse
+    request: UpOptions
+    forge: ForgeConnector
     client: Client
-    server: Server
+    server: ServerOperations
     sandbox: SandboxMode
-    display: Display
-    log: _StartLog
+    display: RunDisplay
+    log: _StartupLog
     clock: Clock
-    page: Page
+    page: PageContext
     page_port: int
     notifier: Notifier
     plans: PlanSync
     nodes: LocalNodes | None
-    notices: dict[NoticeKind, Notice] = field(default_factory=dict)
-    start: Start = field(init=False)
-    unseen: UnseenFiles = field(init=False)
+    notices: dict[NoticeKind, UserNotice] = field(default_factory=dict)
+    start: StartupDecision = field(init=False)
+    unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
@@ -202,66 +227,68 @@ class _Run:
     def board(self) -> Board:
         return Board(self.client, self.home.membership().project)
 
-    async def prepare(self, base: str) -> RunRecord:
-        """Make the project, store its rules and tasks, and tell the user what comes next."""
+    async def prepare_project(self, base: str) -> RunRecord:
+        """Create the project, store its rules and tasks, and tell the user what comes next."""
         home, board, say = self.home, self.board, self.log.say
         if self.nodes:
             await project.activate_chart(self.client, self.server, self.nodes.names)
-        start = self.start = await self._decide()
+        start = self.start = await self._decide_start()
         if start.rights.may_merge:
             await project.create_project(self.client, home, board.project)
         options, agents = start.options.rules, self.request.agents
-        stored = await self._settle_delivery()
+        stored = await self._apply_delivery_rule()
         home = self.page.home = self.home
-        tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
+        tried = TriedRules(apply_rule_options(options, stored, base=base, target=DEFAULT_TARGET_BRANCH))
         is_new_base = tried.rules.base != stored.base and not stored.delivery
-        if is_new_base and not await project.can_follow(home, board, tried.rules.base):
+        if is_new_base and not await project.can_follow_new_base(home, board, tried.rules.base):
             await project.check_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
-            workspaces = Workspaces(home, self.clock, self.sandbox)
-            trials = Trials(workspaces, self.request.check_seconds, say, self.request.confirm)
+            workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
+            trials = TrialRunner(workspaces, self.request.check_seconds, say, self.request.confirm)
             tried = await trials.try_rules(tried.rules, start)
         await project.store_rules(board, start.rights, stored, tried.rules)
-        if warning := cost_warning(options.task_budget, options.day_budget, agents.run_budget if agents else None):
+        if warning := warn_of_money_only_budget(
+            options.task_budget, options.day_budget, agents.run_budget if agents else None
+        ):
             self.log.warn(warning)
         if options.check == "":
-            no_check_file(home).touch()
+            no_check_marker_path(home).touch()
         if start.rights.may_merge:  # before the merger starts, so that they share a batch
-            await project.accept_approved(self.client, board, say)
+            await project.accept_approved_submissions(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := start.options.goal:
-            say(standing(goal.id, await add_goal_once(board, goal)))
+            say(describe_goal_status(goal.id, await add_goal_once(board, goal)))
         seen, queue = await board.read_with_queue()
-        self.unseen = UnseenFiles(home, start_folder(home, self.request.repository), say)
-        await self.unseen.look(seen)
-        url = page_url(self.page_port)
-        with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
-        lines = await greeting(
+        self.unseen = UncommittedFileFinder(home, resolve_start_folder(home, self.request.repository), say)
+        await self.unseen.check_new_tasks(seen)
+        url = build_page_url(self.page_port)
+        with_token = build_page_url(self.page_port, load_or_create_token(home)) if self.request.on_terminal else url
+        lines = await build_ready_message(
             home, seen, queue, agents, self.sandbox, url, self.forge.url, detached=self.request.detached
         )
         for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))
-        last_run = load(home) if self.request.plan_only else None
+        last_run = load_run_record(home) if self.request.plan_only else None
         return RunRecord(
             project=board.project,
             as_of_ms=self.clock.wall_us() // 1000,
             rules=seen.rules,
             tasks=seen.tasks,
-            options=agents.options(self.request.sandbox) if agents else (),
+            options=agents.to_command_line(self.request.sandbox) if agents else (),
             plans=last_run.plans if last_run else self.plans.names,
             tag=last_run.tag if last_run else self.request.tag,
             warnings=(*self.log.warnings, *tried.warnings),
         )
 
-    async def _decide(self) -> Start:
-        """Ask the policy what this run does, and take from forge and plans what the key may not do."""
+    async def _decide_start(self) -> StartupDecision:
+        """Ask the policy what this run does, and drop the forge options and plans that the key has no rights for."""
         request = self.request
-        start = decide(
+        start = decide_startup(
             BoardOptions(request.rules, request.forge.wanted, bool(request.plans), request.goal),
-            await rights_of(self.client, self.board.project),
+            await read_own_rights(self.client, self.board.project),
             has_agents=request.agents is not None,
             only_plans=request.plan_only is not None,
-            wants_no_check=no_check_file(self.home).exists(),
+            wants_no_check=no_check_marker_path(self.home).exists(),
         )
         self.forge.options = replace(self.forge.options, wanted=start.options.forge)
         if not start.options.has_plans:
@@ -272,134 +299,159 @@ class _Run:
             self.log.warn("The options for tasks, rules and budgets are ignored here; the board's settings apply.")
         return start
 
-    async def _settle_delivery(self) -> TaskRules:
-        """Record --forge or --no-forge, and obey the rule. Returns the rules.
+    async def _apply_delivery_rule(self) -> TaskRules:
+        """Record --forge or --no-forge, follow the delivery rule, and return the project's rules.
 
         Raises:
             RepositoryError: the remote is down, and ``--until-done`` must not wait for it.
         """
         say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
-        rules = await settle_rule(self.board, self.forge, say)
-        if self.start.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
+        rules = await apply_delivery_options(self.board, self.forge, say)
+        if self.start.rights.may_merge and (
+            warning := format_missing_forge_warning(self.forge, rules.delivery or None)
+        ):
             self.log.warn(warning)
-        if rules.delivery and (why := await why_away(self.home, self.clock)):
+        if rules.delivery and (why := await diagnose_remote(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
             is_unsaid = self.forge.why_not and not self.start.rights.may_merge
             hint = f" Git may need a token, and {self.forge.why_not}." if is_unsaid else ""
-            self._notice(NoticeKind.REMOTE, f"{why}. The work goes on when that is over.{hint}")
+            self._add_notice(NoticeKind.REMOTE, f"{why}. The work goes on when that is over.{hint}")
         else:
             self.remote_is_usable.set()
         return rules
 
-    async def work(
+    async def run_components(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
     ) -> RunRecord:
-        """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
+        """Run all components until one of them, or of those already ``running``, ends. Return the final record."""
         home, board, agents = self.home, self.board, self.request.agents
         repository = GitMergeRepository(home, self.clock, self.sandbox)
-        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds)
-        monitor = Monitor(home, board, record, self.log, self.clock, partial(self._notices, deliverer))
+        deliverer = DeliveryRunner(board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds)
+        monitor = RunMonitor(home, board, record, self.log, self.clock, partial(self._collect_notices, deliverer))
         self.page.notices = monitor.notices
-        parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
+        parts: list[Awaitable[object]] = [
+            monitor.follow_board(),
+            monitor.refresh_periodically(self.display),
+            self._keep_awake_and_signal_start(monitor),
+        ]
         if self.start.merges:
             parts[:0] = [
-                self.plans.run(board, self.log.say, self._explain),
-                self.unseen.follow(board, self.clock),
-                self._deliver(deliverer, record.rules),
+                self.plans.run(board, self.log.say, self._log_and_describe_error),
+                self.unseen.watch_board(board, self.clock),
+                self._run_delivery(deliverer, record.rules),
                 self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             ]
         if not self.remote_is_usable.is_set():
             parts.append(self._wait_for_remote())
         if agents:
             parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
-            stopped.add_done_callback(self._say_stopping)
+            stopped.add_done_callback(self._announce_shutdown)
         elif home.remote:  # the agents bring their own
-            workspaces = Workspaces(home, self.clock, self.sandbox)
-            parts.append(Pusher(board, GitRepository(workspaces), self.clock, self.log.say).run())
+            workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
+            parts.append(SubmissionPusher(board, GitRepository(workspaces), self.clock, self.log.say).run())
         if self.request.notify:
-            parts.insert(0, self._notify(monitor))
+            parts.insert(0, self._run_notifier(monitor))
         try:
-            await end_in_order(*parts, *map(asyncio.shield, running))
+            await run_and_cancel_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
-            return await monitor.finish(RunState.FAILED, self._explain(error))
+            return await monitor.finish(RunState.FAILED, self._log_and_describe_error(error))
         return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
 
-    def _notices(self, deliverer: Deliverer) -> list[Notice]:
+    def _collect_notices(self, deliverer: DeliveryRunner) -> list[UserNotice]:
         own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
-        return [*own, *deliverer.notices(), *self.plans.notices, *self.notifier.notices(), *self.unseen.notices()]
+        return [
+            *own,
+            *deliverer.notices(),
+            *self.plans.notices,
+            *self.notifier.list_failure_notices(),
+            *self.unseen.notices(),
+        ]
 
-    def _notice(self, kind: NoticeKind, text: str) -> None:
-        self.notices[kind] = Notice(kind, text)
+    def _add_notice(self, kind: NoticeKind, text: str) -> None:
+        self.notices[kind] = UserNotice(kind, text)
         self.log.say(text)
 
     async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
         """Send the last notification, unless the user has stopped the run or does so meanwhile."""
         now_ms = self.page.now_ms
-        ending = partial(with_failure, error=error, day=day_of(now_ms)) if error else partial(with_end, now_ms=now_ms)
+        ending = (
+            partial(add_run_failed_event, error=error, day=format_utc_day(now_ms))
+            if error
+            else partial(add_run_ended_event, now_ms=now_ms)
+        )
         try:
             if not stopped.done():
-                await until_one_ends(self.notifier.finish(ending), asyncio.shield(stopped))
+                await run_until_first_ends(self.notifier.send_final_message(ending), asyncio.shield(stopped))
             await self.notifier.stop()
         except Exception as failure:  # the report matters more
-            self.log.say(f"The last notification was not sent: {self._explain(failure)}")
+            self.log.say(f"The last notification was not sent: {self._log_and_describe_error(failure)}")
 
-    async def _notify(self, monitor: Monitor) -> None:
-        """Notify while the agents run: without its reviewers, every submission would seem to need the user."""
+    async def _run_notifier(self, monitor: RunMonitor) -> None:
+        """Send notifications once the agents are running.
+
+        Before the reviewers start, every submission would seem to need the user.
+        """
         if self.request.agents:
             await monitor.agents_started.wait()
         try:
             await self.notifier.run()
         except Exception as error:  # the agents matter more
-            self._notice(NoticeKind.NOTIFICATIONS, f"Notifications have stopped: {self._explain(error)}")
+            self._add_notice(
+                NoticeKind.NOTIFICATIONS, f"Notifications have stopped: {self._log_and_describe_error(error)}"
+            )
             await asyncio.Event().wait()
 
     async def _wait_for_remote(self) -> None:
-        """Let the other parts begin once the remote can be used. Ends only if it is cancelled."""
+        """Let the other components begin once the remote is usable. Then wait until cancelled."""
         await wait_for_remote(self.forge, self.clock)
         self.log.say(f"The remote {self.home.remote} can be used again.")
         del self.notices[NoticeKind.REMOTE]
         self.remote_is_usable.set()
         await asyncio.Event().wait()
 
-    async def _deliver(self, deliverer: Deliverer, rules: TaskRules) -> None:
+    async def _run_delivery(self, deliverer: DeliveryRunner, rules: TaskRules) -> None:
         await self.remote_is_usable.wait()
         agents = self.request.agents
         await deliverer.run(rules.delivery or None, compare_first=bool(agents and agents.until_done))
 
-    async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor, deliverer: Deliverer) -> None:
+    async def _run_agents(
+        self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: DeliveryRunner
+    ) -> None:
         """Run the agents, once the target has the user's newest commits or the merger has said why it does not.
 
-        Agents that end when nothing is left to do first wait for the news from the forge.
+        Agents that end when nothing is left to do first wait for the updates from the forge.
         """
         await self.remote_is_usable.wait()
-        teams = agents.teams(self.home, rules.approvals, self.clock)
+        teams = agents.build_teams(self.home, rules.approvals, self.clock)
         options = replace(agents.pool_options, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
-            commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
-            teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))
-        elif self.start.merges and await missing_commit(self.home, rules):
+            commit = await compute_start_commit(WorkspaceFactory(self.home, self.clock, self.sandbox), rules)
+            teams, options = [replace(teams[0], count=1)], PoolOptions(only_goal=GoalRestriction(goal, commit))
+        elif self.start.merges and await find_unmerged_base_tip(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
-            while not deliverer.is_held_up and await missing_commit(self.home, rules):
-                await self.clock.sleep(LOOK_SECONDS)
+            while not deliverer.is_following_blocked and await find_unmerged_base_tip(self.home, rules):
+                await self.clock.sleep(TARGET_POLL_SECONDS)
         if self.start.merges:
             await deliverer.has_compared.wait()
 
         def observe(status: AgentStatus) -> None:
-            monitor.observe(status)
-            self.page.observe(status)
+            monitor.record_agent_status(status)
+            self.page.record_agent_status(status)
 
         await run_agents(self.home, teams, options, self.sandbox, self.log.say, observe)
         if not agents.until_done:
             raise OSError("all agents have stopped")
-        await deliverer.finish()
+        await deliverer.flush_to_forge()
 
-    def _say_stopping(self, stopped: asyncio.Future[object]) -> None:
+    def _announce_shutdown(self, stopped: asyncio.Future[object]) -> None:
         if not stopped.cancelled():
             self.log.say("Stopping. The agents save their work first.")
 
-    async def _stay_up(self, monitor: Monitor) -> None:
-        """Keep the machine awake for the agents, and tell the display when they run. Ends only if it is cancelled."""
+    async def _keep_awake_and_signal_start(self, monitor: RunMonitor) -> None:
+        """Keep the machine awake for the agents, and tell the display when they are running. End only when
+        cancelled.
+        """
         awake = [asyncio.ensure_future(keep_awake(self.log.say))] if self.request.agents else []
         try:
             if awake and self.remote_is_usable.is_set():
@@ -407,12 +459,12 @@ class _Run:
             self.display.started(self.log.path)
             await asyncio.Event().wait()
         finally:
-            await end_all(awake)
+            await cancel_and_wait(awake)
 
-    def _explain(self, error: Exception) -> str:
-        """Log an error, and return it in words for the user."""
+    def _log_and_describe_error(self, error: Exception) -> str:
+        """Log an error, and return a message about it for the user."""
         if isinstance(error, (*EXPECTED_ERRORS, ClientError)):
-            self.log.write(str(error))
+            self.log.write_to_file(str(error))
             return str(error)
-        self.log.write("".join(traceback.format_exception(error)))
+        self.log.write_to_file("".join(traceback.format_exception(error)))
         return f"unexpected {error!r}; please report it, with the traceback in {self.log.path}"

@@ -1,10 +1,10 @@
-"""The Model Context Protocol over HTTP, for several agents of this machine: ``/mcp/ada`` is the agent ada.
+"""Serves the Model Context Protocol over HTTP to several agents on this machine. The agent ada uses ``/mcp/ada``.
 
-An agent's tasks are open again once it has neither called nor listened for half an hour. Older versions of the protocol
-have sessions, which a client can end sooner; since 2026-07-28 a server cannot tell that a client has ended.
+An agent's tasks are reopened once it has neither called nor listened for half an hour. Older versions of the protocol
+have sessions, which a client can end sooner. Since version 2026-07-28, a server cannot tell that a client has ended.
 
-Callers show no token. So only this machine can reach the server, its other users are refused unless they are admitted,
-and so is a web page whose name was made to point here.
+Callers send no token. So only this machine can reach the server, and its other users are refused unless they are
+admitted. A web page whose host name was made to point to this machine is refused too.
 """
 
 from __future__ import annotations
@@ -21,45 +21,49 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
-from cluster.agents.mcp.server import server
-from cluster.agents.mcp.session import LazySession, joined
-from cluster.agents.mcp.tools import Tools
+from cluster.agents.mcp.server import build_mcp_server
+from cluster.agents.mcp.session import LazySession, join_project
+from cluster.agents.mcp.tools import McpTools
 from cluster.runtime import system
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.clock import Clock, wait_until_deadline
 from swoosh.regions.board.fields import check_ids
 
-PATH = "/mcp/"
-SILENT_SECONDS = 1_800.0
-LOOK_SECONDS = 30.0
-CLOSING_SECONDS = 1
-HERE = ("127.0.0.1", "localhost", "[::1]")
-OTHER_USER = (
+MCP_PATH_PREFIX = "/mcp/"
+IDLE_TIMEOUT_SECONDS = 1_800.0
+IDLE_CHECK_INTERVAL_SECONDS = 30.0
+SHUTDOWN_TIMEOUT_SECONDS = 1
+LOOPBACK_HOSTS = ("127.0.0.1", "localhost", "[::1]")
+OTHER_USER_REFUSAL = (
     "Only the user who started `swoosh mcp --listen` can use it. They can admit all users of this machine with "
     "--allow-other-users.\n"
 )
 
 
-class Endpoint:
-    """The address of one agent, with its session."""
+class AgentEndpoint:
+    """Serves the URL of one agent, and holds that agent's session."""
 
     def __init__(self, where: Path, name: str, clock: Clock, labels: Sequence[str]) -> None:
-        self._session, self._clock = LazySession(lambda: joined(where, name, clock, exactly=True)), clock
-        self._server = server(Tools(self._session.get, labels))
-        self._app = self._server.streamable_http_app(streamable_http_path=PATH + name, session_idle_timeout=None)
+        self._session, self._clock = LazySession(lambda: join_project(where, name, clock, exactly=True)), clock
+        self._server = build_mcp_server(McpTools(self._session.get_session, labels))
+        self._app = self._server.streamable_http_app(
+            streamable_http_path=MCP_PATH_PREFIX + name, session_idle_timeout=None
+        )
         self._requests, self._heard = 0, clock.monotonic()
         self._ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._left: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    async def stay(self) -> None:
-        """Keep the agent present until it leaves or is silent for too long."""
+    async def run_until_idle(self) -> None:
+        """Keep the agent's session open until the agent leaves or has been idle for too long."""
         async with self._session, self._server.session_manager.run():
             self._ready.set_result(None)
-            while self._requests or self._clock.monotonic() < self._heard + SILENT_SECONDS:
-                if await done_by(self._clock, self._clock.monotonic() + LOOK_SECONDS, self._left):
+            while self._requests or self._clock.monotonic() < self._heard + IDLE_TIMEOUT_SECONDS:
+                if await wait_until_deadline(
+                    self._clock, self._clock.monotonic() + IDLE_CHECK_INTERVAL_SECONDS, self._left
+                ):
                     return
 
-    async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one request."""
+    async def handle_request(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle one HTTP request."""
         await asyncio.shield(self._ready)
         self._requests += 1
         try:
@@ -71,62 +75,65 @@ class Endpoint:
                 self._left.set_result(None)
 
 
-class Application:
-    """Passes each request to the endpoint of its agent, which is made at the first one."""
+class AgentRouter:
+    """Routes each request to its agent's endpoint, which is created on the agent's first request."""
 
     def __init__(
         self, where: Path, clock: Clock, labels: Sequence[str], group: asyncio.TaskGroup, *, other_users: bool
     ) -> None:
         self._where, self._clock, self._group, self._other_users = where, clock, group, other_users
         self._labels = labels
-        self._present: dict[str, Endpoint] = {}
+        self._present: dict[str, AgentEndpoint] = {}
         self._guard = TransportSecurityMiddleware(
             TransportSecuritySettings(
-                allowed_hosts=[f"{host}:*" for host in HERE], allowed_origins=[f"http://{host}:*" for host in HERE]
+                allowed_hosts=[f"{host}:*" for host in LOOPBACK_HOSTS],
+                allowed_origins=[f"http://{host}:*" for host in LOOPBACK_HOSTS],
             )
         )
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        name = scope["path"].removeprefix(PATH)
-        answer = self._refusal_of_user(scope) or await self._guard.validate_request(Request(scope))
+        name = scope["path"].removeprefix(MCP_PATH_PREFIX)
+        answer = self._refuse_other_user(scope) or await self._guard.validate_request(Request(scope))
         try:
             check_ids("the agent's name in the address", name)
         except ValueError as error:
-            answer = answer or PlainTextResponse(f"{error}; use for example {PATH}ada\n", 404)
-        await (answer or self._endpoint(name).serve)(scope, receive, send)
+            answer = answer or PlainTextResponse(f"{error}; use for example {MCP_PATH_PREFIX}ada\n", 404)
+        await (answer or self._get_or_create_endpoint(name).handle_request)(scope, receive, send)
 
-    def _refusal_of_user(self, scope: Scope) -> Response | None:
+    def _refuse_other_user(self, scope: Scope) -> Response | None:
         ends = scope.get("server"), scope.get("client")
-        if self._other_users or (ends[0] and ends[1] and not system.is_other_user(ends[0], ends[1])):
+        if self._other_users or (ends[0] and ends[1] and not system.is_connection_from_other_user(ends[0], ends[1])):
             return None
-        return PlainTextResponse(OTHER_USER, 403)
+        return PlainTextResponse(OTHER_USER_REFUSAL, 403)
 
-    def _endpoint(self, name: str) -> Endpoint:
+    def _get_or_create_endpoint(self, name: str) -> AgentEndpoint:
         if name not in self._present:
-            endpoint = self._present[name] = Endpoint(self._where, name, self._clock, self._labels)
-            self._group.create_task(endpoint.stay()).add_done_callback(lambda _: self._present.pop(name))
+            endpoint = self._present[name] = AgentEndpoint(self._where, name, self._clock, self._labels)
+            self._group.create_task(endpoint.run_until_idle()).add_done_callback(lambda _: self._present.pop(name))
         return self._present[name]
 
 
-class _Web(uvicorn.Server):
-    """Leaves signals to the command, which has to give tasks back before the process ends."""
+class _ServerWithoutSignals(uvicorn.Server):
+    """Leaves signal handling to the command, which has to release its tasks before the process exits."""
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
         yield
 
 
-async def over_http(
+async def serve_over_http(
     where: Path, listener: socket.socket, clock: Clock, labels: Sequence[str] = (), *, other_users: bool = False
 ) -> None:
-    """Serve agents until this is cancelled; then all of them leave. ``other_users`` admits all users of the machine."""
+    """Serve agents until cancelled, and then end all their sessions. ``other_users`` admits all users of the
+    machine.
+    """
     async with asyncio.TaskGroup() as group:
-        app = Application(where, clock, labels, group, other_users=other_users)
+        app = AgentRouter(where, clock, labels, group, other_users=other_users)
         settings = uvicorn.Config(
             app,
             log_level="warning",
             lifespan="off",
-            timeout_graceful_shutdown=CLOSING_SECONDS,
+            timeout_graceful_shutdown=SHUTDOWN_TIMEOUT_SECONDS,
             proxy_headers=False,  # else X-Forwarded-For would replace the address that tells who has connected
         )
-        await _Web(settings).serve([listener])
+        await _ServerWithoutSignals(settings).serve([listener])

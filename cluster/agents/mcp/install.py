@@ -15,104 +15,111 @@ from typing import Any, NamedTuple
 
 from cluster.agents.adapters.registry import MCP_CLIENTS
 
-AGENTS = {client.name: client for client in MCP_CLIENTS}
+MCP_CLIENTS_BY_NAME = {client.name: client for client in MCP_CLIENTS}
 SERVER = "swoosh"
-HEADING = "## Tasks (SWOOSH)"
-INSTRUCTIONS = f"""\
-{HEADING}
+INSTRUCTIONS_HEADING = "## Tasks (SWOOSH)"
+REPOSITORY_INSTRUCTIONS = f"""\
+{INSTRUCTIONS_HEADING}
 
 The tasks of this project are on a board that agents and people share. Use the tools of the MCP server `{SERVER}`:
 `tasks` shows what you can do, `claim` gives you a task and a folder to work in, and `done` hands it in. Claim a task
 before you change anything, and do not push or merge.
 """
-_SPACE = re.compile(r"\s*")
-_decoder = json.JSONDecoder()
+_WHITESPACE_PATTERN = re.compile(r"\s*")
+_json_decoder = json.JSONDecoder()
 
 
-class Change(NamedTuple):
-    """A file, what is added to it, and its new text. That is None if the user has to add it by hand."""
+class InstallFileChange(NamedTuple):
+    """Holds a file's path, the text to add, and its new contents.
+
+    ``text`` is None if the user must edit the file by hand.
+    """
 
     path: Path
     added: str
     text: str | None
 
 
-def changes(top: Path, name: str, program: str) -> Iterator[Change]:
-    """What has to be added to the files of a repository, so that this agent takes part.
+def plan_file_changes(top: Path, name: str, program: str) -> Iterator[InstallFileChange]:
+    """Yield the additions to a repository's files that let this agent use the MCP server.
 
     Raises:
-        OSError, ValueError: a file cannot be read, or is no text.
+        OSError, ValueError: A file cannot be read, or is not text.
     """
-    agent = AGENTS[name]
+    agent = MCP_CLIENTS_BY_NAME[name]
     path, server = top / agent.file, agent.entry(program, ["mcp", "--name", name])
-    held, is_toml = _read(path), path.suffix == ".toml"
-    added = _toml(agent.servers, server) if is_toml else _inserted("{}\n", agent.servers, server)
+    existing, is_toml = _read_text_or_empty(path), path.suffix == ".toml"
+    added = _format_toml_table(agent.servers, server) if is_toml else _insert_json_server("{}\n", agent.servers, server)
     try:
-        known = (tomllib if is_toml else json).loads(held or ("" if is_toml else "{}"))
-        if SERVER not in known.get(agent.servers, {}):
-            merged = _below(held, added) if is_toml else _inserted(held or "{}\n", agent.servers, server)
+        parsed = (tomllib if is_toml else json).loads(existing or ("" if is_toml else "{}"))
+        if SERVER not in parsed.get(agent.servers, {}):
+            merged = (
+                _append_paragraph(existing, added)
+                if is_toml
+                else _insert_json_server(existing or "{}\n", agent.servers, server)
+            )
             (tomllib if is_toml else json).loads(merged)
-            yield Change(path, added, merged)
+            yield InstallFileChange(path, added, merged)
     except (ValueError, AttributeError, TypeError):
-        yield Change(path, added, None)
+        yield InstallFileChange(path, added, None)
     path = top / agent.instructions
-    if HEADING not in (held := _read(path)).splitlines():
-        yield Change(path, INSTRUCTIONS, _below(held, INSTRUCTIONS))
+    if INSTRUCTIONS_HEADING not in (existing := _read_text_or_empty(path)).splitlines():
+        yield InstallFileChange(path, REPOSITORY_INSTRUCTIONS, _append_paragraph(existing, REPOSITORY_INSTRUCTIONS))
 
 
-def _read(path: Path) -> str:
+def _read_text_or_empty(path: Path) -> str:
     return path.read_bytes().decode() if path.exists() else ""  # read_text would convert its line ends
 
 
-def _end(text: str) -> str:
-    """The line end that a file uses."""
+def _detect_line_ending(text: str) -> str:
+    """Return the line ending that the text uses."""
     return "\r\n" if "\r\n" in text else "\n"
 
 
-def _below(text: str, added: str) -> str:
-    """The text with ``added`` appended after a blank line, in the text's own line ends."""
-    return text + (f"\n{added}" if text else added).replace("\n", _end(text))
+def _append_paragraph(text: str, added: str) -> str:
+    """Append ``added`` to the text after a blank line, using the text's own line endings."""
+    return text + (f"\n{added}" if text else added).replace("\n", _detect_line_ending(text))
 
 
-def _toml(servers: str, server: Mapping[str, Any]) -> str:
-    """A table of TOML. JSON writes these values in the same way."""
+def _format_toml_table(servers: str, server: Mapping[str, Any]) -> str:
+    """Format the server's entry as a TOML table. These values have the same syntax in JSON and TOML."""
     lines = (f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in server.items())
     return f"[{servers}.{SERVER}]\n{''.join(lines)}"
 
 
-def _inserted(text: str, servers: str, server: Mapping[str, Any]) -> str:
-    """A JSON document with the server in it. The rest keeps its order and form."""
-    top = _after(text, 0)
-    for key, begin, _ in _members(text, top):
+def _insert_json_server(text: str, servers: str, server: Mapping[str, Any]) -> str:
+    """Insert the server's entry into a JSON document. The rest keeps its order and formatting."""
+    top = _skip_whitespace(text, 0)
+    for key, begin, _ in _iter_json_members(text, top):
         if key == servers:
-            return _with_member(text, begin, SERVER, server, 2)
-    return _inserted(_with_member(text, top, servers, {}, 1), servers, server)
+            return _append_json_member(text, begin, SERVER, server, 2)
+    return _insert_json_server(_append_json_member(text, top, servers, {}, 1), servers, server)
 
 
-def _members(text: str, brace: int) -> Iterator[tuple[str, int, int]]:
-    """Name, begin and end of the values in the object that begins with the ``brace``."""
-    here = _after(text, brace + 1)
+def _iter_json_members(text: str, brace: int) -> Iterator[tuple[str, int, int]]:
+    """Yield the key, and the value's start and end offsets, for each member of the JSON object at offset ``brace``."""
+    here = _skip_whitespace(text, brace + 1)
     while text[here] != "}":
-        key, end = _decoder.raw_decode(text, here)
-        begin = _after(text, _after(text, end) + 1)
-        _, end = _decoder.raw_decode(text, begin)
+        key, end = _json_decoder.raw_decode(text, here)
+        begin = _skip_whitespace(text, _skip_whitespace(text, end) + 1)
+        _, end = _json_decoder.raw_decode(text, begin)
         yield key, begin, end
-        here = _after(text, end)
-        here = _after(text, here + 1) if text[here] == "," else here
+        here = _skip_whitespace(text, end)
+        here = _skip_whitespace(text, here + 1) if text[here] == "," else here
 
 
-def _after(text: str, here: int) -> int:
-    """The first offset from ``here`` on that is not white space."""
-    found = _SPACE.match(text, here)
+def _skip_whitespace(text: str, here: int) -> int:
+    """Return the first offset from ``here`` on that is not white space."""
+    found = _WHITESPACE_PATTERN.match(text, here)
     return found.end() if found else here
 
 
-def _with_member(text: str, brace: int, key: str, value: Any, depth: int) -> str:
-    """The text with one more member at the end of an object, in a line of its own."""
+def _append_json_member(text: str, brace: int, key: str, value: Any, depth: int) -> str:
+    """Append a member, on its own line, to the JSON object at offset ``brace``. Return the new text."""
     indent = re.search(r"\n([ \t]+)\"", text)
-    step, line_end = indent[1] if indent else "  ", _end(text)
+    step, line_end = indent[1] if indent else "  ", _detect_line_ending(text)
     line = f"{line_end}{step * depth}{json.dumps(key)}: {json.dumps(value, ensure_ascii=False)}"
-    ends = [end for _, _, end in _members(text, brace)]
+    ends = [end for _, _, end in _iter_json_members(text, brace)]
     if ends:
         return f"{text[: ends[-1]]},{line}{text[ends[-1] :]}"
-    return f"{text[: brace + 1]}{line}{line_end}{step * (depth - 1)}{text[_after(text, brace + 1) :]}"
+    return f"{text[: brace + 1]}{line}{line_end}{step * (depth - 1)}{text[_skip_whitespace(text, brace + 1) :]}"

@@ -19,11 +19,11 @@ from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.rebasing import InseparableChange, find_own_change
 from cluster.agents.merging.recorded_checks import CheckRecorder
-from cluster.agents.policy.commits.model import Change
-from cluster.agents.policy.merging.check_results import Results
-from cluster.agents.policy.merging.problems import Problem, submission_error
-from cluster.agents.policy.merging.target import Target, merged_tasks
-from cluster.agents.policy.text import SHORT
+from cluster.agents.policy.commits.model import CommitChange
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
+from cluster.agents.policy.merging.problems import MergerProblem, build_submission_warning
+from cluster.agents.policy.merging.target import TargetBranchState, list_tasks_merged_by
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckPurpose, ConflictCause, ConflictSource, MergeWarning
 
@@ -52,10 +52,10 @@ class BatchTester:
     ) -> None:
         self._repository, self._log, self._checks, self._notes = repository, log, checks, notes
         self._explainer = FailureExplainer(repository, checks)
-        self._merges: OrderedDict[tuple[str, str | Change], TrialMerge | MergeConflict] = OrderedDict()
+        self._merges: OrderedDict[tuple[str, str | CommitChange], TrialMerge | MergeConflict] = OrderedDict()
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """The submissions that are in this repository, each with the discarded tips whose work it does not contain."""
-        self._changes: tuple[Target | None, dict[str, Change | InseparableChange | None]] = None, {}
+        self._changes: tuple[TargetBranchState | None, dict[str, CommitChange | InseparableChange | None]] = None, {}
         """A target, and the cached results of ``find_own_change`` for it, by submission."""
         self._broken_target = BrokenTargetRetries(clock)
         self._batch_size_limit = decision.BATCH_MAX
@@ -66,7 +66,9 @@ class BatchTester:
         """Forget earlier errors of git, so that the affected submissions are tried again."""
         self._batch_size_limit, self._unusable = decision.BATCH_MAX, {}
 
-    async def advance(self, snapshot: QueueSnapshot, target: Target, names: Sequence[str]) -> PassedBatch | PassOutcome:
+    async def advance(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str]
+    ) -> PassedBatch | PassOutcome:
         """Take the next step with these waiting tasks: run one check, send tasks back, or return a passed batch."""
         tip = TrialMerge(target.tip, await self._repository.tree(target.tip))
         results = snapshot.check_results(tip.tree)
@@ -99,11 +101,15 @@ class BatchTester:
             case decision.TargetBroken():
                 self._broken_target.mark_all_tried()
                 reason = f"only work that fixes {target.branch} is merged now, because it fails by itself"
-                self._notes.add_delay(MergeWarning(Problem.TARGET_BROKEN, reason, detail=snapshot.queue.target_failure))
+                self._notes.add_delay(
+                    MergeWarning(MergerProblem.TARGET_BROKEN, reason, detail=snapshot.queue.target_failure)
+                )
                 return PassOutcome.BLOCKED
         return PassOutcome.CHANGED
 
-    async def _merge_alone(self, snapshot: QueueSnapshot, target: Target, name: str) -> TrialMerge | PassOutcome:
+    async def _merge_alone(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
+    ) -> TrialMerge | PassOutcome:
         """Merge one submission into the target by itself. If that fails, send the task back or delay it."""
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
@@ -132,16 +138,19 @@ class BatchTester:
         return PassOutcome.CHANGED
 
     async def _send_back_for_lost_base(
-        self, snapshot: QueueSnapshot, target: Target, name: str, commit: str
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str
     ) -> PassOutcome:
-        reason = f"it builds on {commit[:SHORT]}, which {target.branch} has lost; the next attempt begins without that"
+        reason = (
+            f"it builds on {commit[:SHORT_COMMIT_DIGITS]}, which {target.branch} has lost; "
+            "the next attempt begins without that"
+        )
         source = ConflictSource(ConflictCause.DROPPED_BASE, commit)
         await self._log.record_conflict(name, snapshot.waiting[name], ConflictReport(source, reason))
         return PassOutcome.CHANGED
 
     async def _find_own_change(
-        self, snapshot: QueueSnapshot, target: Target, name: str
-    ) -> Change | InseparableChange | None:
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
+    ) -> CommitChange | InseparableChange | None:
         if self._changes[0] != target:
             self._changes = target, {}
         task, changes = snapshot.waiting[name], self._changes[1]
@@ -150,7 +159,7 @@ class BatchTester:
         return changes[task.commit]
 
     async def _build_merge_chain(
-        self, snapshot: QueueSnapshot, target: Target, names: Sequence[str], results: Results
+        self, snapshot: QueueSnapshot, target: TargetBranchState, names: Sequence[str], results: RecordedCheckResults
     ) -> dict[str, TrialMerge] | PassOutcome:
         """Return the trial merge of each submission on top of those before it, or CHANGED if any was sent back.
 
@@ -174,7 +183,7 @@ class BatchTester:
         return PassOutcome.CHANGED if sent_back else chain
 
     async def _merge_on_top(
-        self, snapshot: QueueSnapshot, target: Target, name: str, last: TrialMerge | None
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, last: TrialMerge | None
     ) -> TrialMerge | PassOutcome:
         commit = snapshot.waiting[name].commit
         if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
@@ -196,7 +205,7 @@ class BatchTester:
             if len(tasks) == 1:
                 self._unusable[snapshot.waiting[tasks[0]].commit] = str(error)
 
-    async def _is_usable(self, snapshot: QueueSnapshot, target: Target, name: str) -> bool:
+    async def _is_usable(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
         commit = snapshot.waiting[name].commit
         return await self._fetch_submission(snapshot, name) and not await self._find_discarded_tip(
             snapshot, target, commit
@@ -208,14 +217,16 @@ class BatchTester:
             task.commit, task.branch
         )
 
-    async def find_discarded_work(self, snapshot: QueueSnapshot, target: Target, commit: str) -> ConflictReport | None:
+    async def find_discarded_work(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str
+    ) -> ConflictReport | None:
         """Return a conflict if merging this commit would bring back work that was discarded from the target."""
         if (tip := await self._find_discarded_tip(snapshot, target, commit)) is None:
             return None
         reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
         return ConflictReport(ConflictSource(ConflictCause.DISCARDED_WORK, tip), reason)
 
-    async def _find_discarded_tip(self, snapshot: QueueSnapshot, target: Target, commit: str) -> str | None:
+    async def _find_discarded_tip(self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str) -> str | None:
         """Return the discarded tip of the target whose work a submission would bring back, if there is one."""
         if (commit, snapshot.queue.discarded) in self._usable:
             return None
@@ -223,17 +234,17 @@ class BatchTester:
             if await self._repository.fetch_if_missing(tip):
                 if await self._repository.find_merge_bases_outside(commit, [tip], [target.tip]):
                     return tip
-            elif merged_tasks(await self._repository.history(commit, without=[target.tip], first_parent=False)):
+            elif list_tasks_merged_by(await self._repository.history(commit, without=[target.tip], first_parent=False)):
                 return tip
         waiting = {task.commit for task in snapshot.waiting.values()}
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
         return None
 
-    async def merge(self, onto: str, work: str | Change, snapshot: QueueSnapshot) -> TrialMerge | MergeConflict:
+    async def merge(self, onto: str, work: str | CommitChange, snapshot: QueueSnapshot) -> TrialMerge | MergeConflict:
         """Make a trial merge of a commit, or apply only a change, and cache the result."""
         if (onto, work) not in self._merges:
             try:
-                if isinstance(work, Change):
+                if isinstance(work, CommitChange):
                     self._merges[onto, work] = await self._repository.apply(onto, work, snapshot.rules)
                 else:
                     self._merges[onto, work] = await self._repository.merge(onto, work, snapshot.rules)
@@ -249,5 +260,5 @@ class BatchTester:
         self._merges.clear()
 
     def _delay_task(self, name: str, reason: str) -> PassOutcome:
-        self._notes.add_delay(submission_error(name, reason))
+        self._notes.add_delay(build_submission_warning(name, reason))
         return PassOutcome.NOTHING

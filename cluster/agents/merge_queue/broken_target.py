@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS
-from cluster.agents.policy.merging.check_results import Results
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from cluster.runtime.clock import Clock
 
 REPAIR_RETRY_SECONDS = 3_600.0
@@ -31,15 +31,15 @@ class BrokenTargetRetries:
         """Whether it is time to check the target itself again."""
         return self._clock.monotonic() >= self._retest_at
 
-    def update(self, results: Results) -> None:
+    def update(self, results: RecordedCheckResults) -> None:
         """Begin a new round of trying all submissions if that is due, or if the target has passed its check."""
         if self._clock.monotonic() >= self._next_round_at or results.has_passed(results.target):
             self._next_round_at, self._tried = math.inf, set()
             self._round_began = max((each.number for each in results.checks), default=0)
 
-    def should_skip(self, tree: str, results: Results) -> bool:
+    def should_skip(self, tree: str, results: RecordedCheckResults) -> bool:
         """Return whether the target is broken, and the submission with this tree has failed to fix it in this round."""
-        if results.is_no_repair(tree, self._round_began):
+        if results.fails_to_repair_target(tree, self._round_began):
             self._tried.add((results.rules, tree))
         return results.is_target_broken and (results.rules, tree) in self._tried
 

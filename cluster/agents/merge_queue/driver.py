@@ -13,7 +13,7 @@ from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.rebasing import write_rebased_commit
-from cluster.agents.policy.merging.target import Target, find_checked_merge, is_merge_of
+from cluster.agents.policy.merging.target import TargetBranchState, find_checked_merge, is_merge_of_submission
 from cluster.agents.target_branch.keeper import TargetKeeper
 
 _LATEST_COMMITS = 4 * BATCH_MAX
@@ -34,7 +34,7 @@ class MergeQueueDriver:
         self._repository, self._log, self._keeper = repository, log, keeper
         self._batches, self._messages = batches, messages
 
-    async def record_merges(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def record_merges(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         """Record the waiting tasks whose merge is already on the target, whichever merger has put it there."""
         checked = {
             name: task
@@ -47,7 +47,7 @@ class MergeQueueDriver:
             if merge := find_checked_merge(name, task, latest):
                 merges[name] = merge.commit, merge.check.number
             elif not self._log.shares_checks:  # the checks of other mergers are unknown
-                merges.update((name, (each.id, 0)) for each in latest if is_merge_of(each, name, task))
+                merges.update((name, (each.id, 0)) for each in latest if is_merge_of_submission(each, name, task))
         if not merges:
             return PassOutcome.NOTHING
         await self._repository.delete_merged_branches(list(merges), target.tip)
@@ -59,7 +59,7 @@ class MergeQueueDriver:
             await self._log.record_merge(name, checked[name], commit, check)
         return PassOutcome.CHANGED
 
-    async def advance(self, snapshot: QueueSnapshot, target: Target) -> PassOutcome:
+    async def advance(self, snapshot: QueueSnapshot, target: TargetBranchState) -> PassOutcome:
         """Take the next step with the waiting submissions, and merge a batch once it has passed its check."""
         if not snapshot.waiting:
             return PassOutcome.NOTHING
@@ -71,7 +71,7 @@ class MergeQueueDriver:
         await self._merge_batch(snapshot, target, step)
         return PassOutcome.CHANGED
 
-    async def _merge_batch(self, snapshot: QueueSnapshot, target: Target, passed: PassedBatch) -> None:
+    async def _merge_batch(self, snapshot: QueueSnapshot, target: TargetBranchState, passed: PassedBatch) -> None:
         """Write a batch's merge commits with their receipts, and move the target. The next pass records the merges."""
         tip, merges = target.tip, []
         for index, each in enumerate(passed.batch):

@@ -10,9 +10,9 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueSnapshot
 from cluster.agents.merging.recorded_checks import CheckRecorder
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.merging.target import Target, merged_tasks, named_commits
-from cluster.agents.policy.text import listed, named_files, short_line
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.merging.target import TargetBranchState, format_newest_commits, list_tasks_merged_by
+from cluster.agents.policy.text import format_name_list, format_path_list, to_short_line
 from swoosh.state import Check, CheckOutcome, CheckPurpose, ConflictCause, ConflictSource
 
 DIAGNOSIS_BACKLOG_MAX = 10
@@ -30,7 +30,7 @@ class SubmissionFailure(NamedTuple):
 
 
 async def explain_file_conflict(
-    repository: MergeRepository, commit: str, files: Sequence[str], target: Target
+    repository: MergeRepository, commit: str, files: Sequence[str], target: TargetBranchState
 ) -> ConflictReport:
     """Report the files in which a submission conflicts with the target, and the tasks that have changed them.
 
@@ -39,10 +39,10 @@ async def explain_file_conflict(
     moved.
     """
     changes = await repository.history(target.tip, without=[commit], paths=files)
-    others = merged_tasks(changes)
-    by = f", changed by {listed(others[::-1], _TASKS_NAMED_MAX)}" if others else ""
+    others = list_tasks_merged_by(changes)
+    by = f", changed by {format_name_list(others[::-1], _TASKS_NAMED_MAX)}" if others else ""
     reason = (
-        f"the work conflicts with {target.branch} in {named_files(files)}{by}; the next attempt begins with these "
+        f"the work conflicts with {target.branch} in {format_path_list(files)}{by}; the next attempt begins with these "
         "conflicts marked, and must keep what both sides want"
     )
     return ConflictReport(ConflictSource(ConflictCause.FILES, changes[0].id if changes else target.tip), reason, files)
@@ -55,7 +55,7 @@ class FailureExplainer:
         self._repository, self._checks = repository, checks
 
     async def explain_failure(
-        self, snapshot: QueueSnapshot, target: Target, name: str, check: Check, *, is_rebased: bool
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, check: Check, *, is_rebased: bool
     ) -> SubmissionFailure:
         """Explain why a task has failed ``check``, and look for a task merged since its attempt began as the cause."""
         task = snapshot.waiting[name]
@@ -66,11 +66,11 @@ class FailureExplainer:
                 f"{target.rules.base} was rewritten since the work began, and now it {fails}: {output}"
             )
         since = await self._repository.history(target.tip, without=[task.commit])
-        others = merged_tasks(since)
+        others = list_tasks_merged_by(since)
         if not others:
             return SubmissionFailure(f"{summary}: {output}")
         if len(snapshot.waiting) - 1 > DIAGNOSIS_BACKLOG_MAX:
-            names = short_line(listed(others[::-1], _TASKS_NAMED_MAX), _NAMES_CHARS)
+            names = to_short_line(format_name_list(others[::-1], _TASKS_NAMED_MAX), _NAMES_CHARS)
             return SubmissionFailure(
                 f"{summary}, perhaps only together with a task that was merged meanwhile ({names}): {output}"
             )
@@ -80,14 +80,20 @@ class FailureExplainer:
         if culprit is None:
             return SubmissionFailure(f"{summary}: {output}")
         other = snapshot.board.tasks.get(culprit.task or "")
-        what = f"task {culprit.task} ({short_line(other.title)})" if other else f"commit {named_commits([culprit])}"
+        what = (
+            f"task {culprit.task} ({to_short_line(other.title)})"
+            if other
+            else f"commit {format_newest_commits([culprit])}"
+        )
         return SubmissionFailure(
             f"it passes the check alone, but {fails} together with {what}, which was merged meanwhile. The next "
             f"attempt begins on top of that work, and must make both work together: {output}",
             culprit.task or "",
         )
 
-    async def _bisect_target(self, snapshot: QueueSnapshot, name: str, since: Sequence[Commit]) -> Commit | None:
+    async def _bisect_target(
+        self, snapshot: QueueSnapshot, name: str, since: Sequence[HistoryCommit]
+    ) -> HistoryCommit | None:
         """Return the first of the target's newer commits together with which a submission fails the check.
 
         Return None if the submission also fails alone, or if the commit cannot be determined.
@@ -108,6 +114,6 @@ class FailureExplainer:
         merged = await self._repository.merge(commit, snapshot.waiting[name].commit, snapshot.rules)
         if isinstance(merged, MergeConflict):
             return None
-        if checks := snapshot.check_results(merged.tree).of(merged.tree):
+        if checks := snapshot.check_results(merged.tree).list_tree_checks(merged.tree):
             return checks[-1].passed
         return (await self._checks.run(snapshot, CheckPurpose.DIAGNOSIS, merged, [name])).passed

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git, GitError
-from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 
 _FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
 _PATHS_MAX = 200
@@ -15,7 +15,7 @@ _PATHS_MAX = 200
 
 async def read_history(
     git: Git, tip: str, without: Sequence[str], *, first_parent: bool, paths: Sequence[str], most: int
-) -> list[Commit]:
+) -> list[HistoryCommit]:
     """Return ``tip`` and its ancestors, oldest first. ``MergeRepository.history`` describes the arguments."""
     # --topo-order reads all commits before it prints
     options = ["--first-parent" if first_parent else "--topo-order"]
@@ -30,7 +30,7 @@ async def read_history(
     return commits[: most or None][::-1]
 
 
-async def read_commits(git: Git, names: Sequence[str]) -> list[Commit]:
+async def read_commits(git: Git, names: Sequence[str]) -> list[HistoryCommit]:
     """Read these commits, and skip any that the repository lacks."""
     if not names:
         return []
@@ -39,7 +39,7 @@ async def read_commits(git: Git, names: Sequence[str]) -> list[Commit]:
     return [_parse_commit(each.removeprefix("\n")) for each in records]
 
 
-async def read_edits(git: Git, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+async def read_edits(git: Git, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
     """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
     if not changes:
         return {}
@@ -63,20 +63,20 @@ def _format_file_version(mode: str, content: str) -> str | None:
     return f"{mode} {content}" if int(mode) else None
 
 
-def _parse_commit(record: str) -> Commit:
+def _parse_commit(record: str) -> HistoryCommit:
     names, email, message = record.split("\n", 2)
     commit, tree, *parents = names.split()
-    committer = Committer.AGENT if email.endswith(AGENT_EMAIL_SUFFIX) else Committer.PERSON
-    return Commit(
+    committer = CommitterKind.AGENT if email.endswith(AGENT_EMAIL_SUFFIX) else CommitterKind.PERSON
+    return HistoryCommit(
         commit,
         tree,
         tuple(parents),
         message,
-        Committer.MERGER if email == MERGER_NAME + AGENT_EMAIL_SUFFIX else committer,
+        CommitterKind.MERGER if email == MERGER_NAME + AGENT_EMAIL_SUFFIX else committer,
     )
 
 
-def _reclassify_false_merger_commits(newest_first: Sequence[Commit]) -> list[Commit]:
+def _reclassify_false_merger_commits(newest_first: Sequence[HistoryCommit]) -> list[HistoryCommit]:
     """Mark commits as an agent's if they have the merger's name but reached the branch only through a submission.
 
     An agent can commit under any name, so the name alone proves nothing.
@@ -85,12 +85,12 @@ def _reclassify_false_merger_commits(newest_first: Sequence[Commit]) -> list[Com
     for each in newest_first:
         if each.id in outside_submissions:
             outside_submissions.update(each.parents[:1] if each.task else each.parents)
-        is_false = each.committer is Committer.MERGER and each.id not in outside_submissions
-        commits.append(replace(each, committer=Committer.AGENT) if is_false else each)
+        is_false = each.committer is CommitterKind.MERGER and each.id not in outside_submissions
+        commits.append(replace(each, committer=CommitterKind.AGENT) if is_false else each)
     return commits
 
 
-async def _find_commits_changing(git: Git, commits: Sequence[Commit], paths: Sequence[str]) -> set[str]:
+async def _find_commits_changing(git: Git, commits: Sequence[HistoryCommit], paths: Sequence[str]) -> set[str]:
     """Return the ids of the commits that change one of these paths compared with their first parent."""
     pairs = "".join(f"{' '.join((each.id, *each.parents[:1]))}\n" for each in commits)
     arguments = (

@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol
 
 from cluster.agents.checks.result import CheckResult, OnStart
-from cluster.agents.policy.commits.model import Change, Commit, FileEdit, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryCommit, SigningSettings
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.state import TaskRules
@@ -70,7 +70,7 @@ class PullRequestCommits(Protocol):
         """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
         ...
 
-    async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
+    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         """Store and share a signed statement that the receipt of ``merge`` also covers these changes.
 
         ``merge`` must have a receipt from this merger.
@@ -78,7 +78,7 @@ class PullRequestCommits(Protocol):
         ...
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
+        self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         """Store and share a signed statement that a submission's receipt also covers one more change.
 
@@ -182,15 +182,15 @@ class MergeRepository(Protocol):
         """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
         ...
 
-    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
+    async def read_commits(self, names: Sequence[str]) -> list[HistoryCommit]:
         """Read these commits, and skip any that this repository lacks."""
         ...
 
-    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+    async def read_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
         """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
         ...
 
-    async def compute_change_id(self, change: Change) -> str:
+    async def compute_change_id(self, change: CommitChange) -> str:
         """Return the id of a change, which stays the same if the change is applied to another base."""
         ...
 
@@ -210,7 +210,7 @@ class MergeRepository(Protocol):
         first_parent: bool = True,
         paths: Sequence[str] = (),
         most: int = 0,
-    ) -> list[Commit]:
+    ) -> list[HistoryCommit]:
         """Return ``tip`` and its ancestors, oldest first, except those that a commit in ``without`` contains.
 
         With ``paths``, return only the commits that change one of these files compared with their first parent. With
@@ -227,7 +227,7 @@ class MergeRepository(Protocol):
         ...
 
     async def apply(
-        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+        self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
         """Apply a change to ``onto``, like a cherry-pick, without moving a branch.
 

@@ -13,12 +13,12 @@ from typing import NamedTuple
 from cluster.agents.git.command import Git, join_nul_terminated
 from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE_OPTIONS, THEIRS, FileVersion, UnmergedFiles, stage_files
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.policy.ecosystems.files import LOCK_FILES
-from cluster.agents.policy.ecosystems.lock_upgrades import loses_upgrade
+from cluster.agents.policy.ecosystems.files import LOCK_FILE_NAMES
+from cluster.agents.policy.ecosystems.lock_upgrades import is_upgrade_lost
 from cluster.agents.policy.ecosystems.locks import LockFile
-from cluster.agents.policy.paths import matches
-from cluster.agents.policy.text import scanner
-from cluster.agents.workspace.lock_files import dependency_changes, update_lock_file
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.text import get_secret_scanner
+from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_file
 from cluster.agents.workspace.workspace import GitWorkspace
 
 LOCK_MODE = "100644"
@@ -27,7 +27,7 @@ _BYTES_MAX = 64 << 20
 
 def are_lock_files(paths: Collection[str]) -> bool:
     """Return whether there is at least one path, and all paths are named like lock files."""
-    return bool(paths) and all(matches(LOCK_FILES, path) for path in paths)
+    return bool(paths) and all(matches_path_patterns(LOCK_FILE_NAMES, path) for path in paths)
 
 
 class _LockFileSide(NamedTuple):
@@ -85,7 +85,7 @@ async def regenerate_lock_files(
             await _check_out_files(git, {lock.path: start.version})
             if (text := await _run_package_manager(workspace, lock, start.text)) is None:
                 return None
-            if not loses_upgrade(base, start.text, other.text, text):
+            if not is_upgrade_lost(base, start.text, other.text, text):
                 written[lock.path] = text
                 break
         else:
@@ -107,7 +107,7 @@ async def _run_package_manager(workspace: GitWorkspace, lock: LockFile, old: str
         return None
     new = data.decode(errors="surrogateescape")
     added = "\n".join(sorted({*new.splitlines()} - {*old.splitlines()})).encode(errors="replace").decode()
-    return new if scanner().redact_text(added) == added else None
+    return new if get_secret_scanner().redact_text(added) == added else None
 
 
 async def _check_out_files(git: Git, files: Mapping[str, FileVersion]) -> None:
@@ -119,4 +119,4 @@ async def _check_out_files(git: Git, files: Mapping[str, FileVersion]) -> None:
 
 async def _find_affected_lock_files(git: Git, base: str, side: str) -> dict[str, LockFile]:
     """Return the lock files, by path, that belong to manifests in which one side has changed dependencies."""
-    return {lock.path: lock for lock in (await dependency_changes(git, base, side)).locks}
+    return {lock.path: lock for lock in (await find_dependency_changes(git, base, side)).locks}

@@ -12,15 +12,15 @@ from msgspec.structs import replace
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.policy.merging.check_results import Results
-from cluster.agents.policy.merging.problems import full_text
-from cluster.agents.policy.merging.target import Target
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
+from cluster.agents.policy.merging.problems import format_full_warning
+from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.text import head, short_line, tail
+from cluster.agents.policy.text import sanitize_head, sanitize_tail, to_short_line
 from cluster.agents.steps import is_refused_by, propose_with_text
 from swoosh import limits
 from swoosh.client import Accepted, Outcome, Refused
-from swoosh.client.tasks import FinishedCheck, Seen, WorkLocation
+from swoosh.client.tasks import BoardSnapshot, FinishedCheck, WorkLocation
 from swoosh.outcome import Code
 from swoosh.state import (
     BoardTask,
@@ -76,7 +76,7 @@ class QueueSnapshot:
     the machine of that merger.
     """
 
-    board: Seen
+    board: BoardSnapshot
     queue: MergeQueue
     waiting: dict[str, BoardTask]
     machine: str
@@ -91,10 +91,10 @@ class QueueSnapshot:
         """What the log has recorded about the user's branch."""
         return self.queue.following or Following()
 
-    def check_results(self, target_tree: str) -> Results:
+    def check_results(self, target_tree: str) -> RecordedCheckResults:
         """Return the recorded check results, assuming that the target has this tree."""
         checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
-        return Results(checks, self.rules.check_hash, self.machine, target_tree)
+        return RecordedCheckResults(checks, self.rules.check_hash, self.machine, target_tree)
 
 
 class MergerLog:
@@ -146,7 +146,7 @@ class MergerLog:
 
     async def finish_check(self, check: FinishedCheck) -> None:
         """Record the result of a check. If that fails, the next ``read`` tries again."""
-        check = check._replace(failure=head(check.failure, limits.TEXT_CHARS_MAX))
+        check = check._replace(failure=sanitize_head(check.failure, limits.TEXT_CHARS_MAX))
         self._unrecorded = check, self._board.client.new_key(self._board.project, "CHECK_FINISHED")
         await self._record_check()
 
@@ -208,7 +208,12 @@ class MergerLog:
         return bool(taken or carried)
 
     async def record_rebuild(
-        self, snapshot: QueueSnapshot, old: Target, commit: str, removed: Sequence[str], foreign: Sequence[str]
+        self,
+        snapshot: QueueSnapshot,
+        old: TargetBranchState,
+        commit: str,
+        removed: Sequence[str],
+        foreign: Sequence[str],
     ) -> RecordOutcome:
         """Record that ``commit`` replaces the ``old`` target."""
         limit, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
@@ -234,12 +239,16 @@ class MergerLog:
 
     async def record_conflict(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
         """Reopen a task because its submission conflicts. The statechart decides whether the attempt has failed."""
-        named = [cleaned for path in conflict.files[: limits.CONFLICTS_KEPT] if (cleaned := head(short_line(path)))]
+        named = [
+            cleaned
+            for path in conflict.files[: limits.CONFLICTS_KEPT]
+            if (cleaned := sanitize_head(to_short_line(path)))
+        ]
         step = partial(self._board.reopen, conflict=True, files=named, source=conflict.source)
         await self._reopen(name, task, conflict.reason, step)
 
     async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
-        reason = head(reason, limits.TEXT_CHARS_MAX)
+        reason = sanitize_head(reason, limits.TEXT_CHARS_MAX)
         outcome = await propose_with_text(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # the nodes' policy forbids the name of a file
             outcome = await propose_with_text(partial(step, name, commit=task.commit, files=()), reason)
@@ -271,7 +280,7 @@ class MergerLog:
 
 
 def _format_delay(reason: MergeWarning | None) -> str:
-    return tail(full_text(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
+    return sanitize_tail(format_full_warning(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
 
 
 def _to_record_outcome(outcome: Outcome) -> RecordOutcome:

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.agents.merging.warnings import MergerWarnings
-from cluster.agents.policy.inert_text import inert
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.submissions.approvals import reviews_of
-from cluster.agents.policy.tasks.source_issue import ISSUE, own_issue
-from cluster.agents.policy.text import listed, one_line
+from cluster.agents.policy.inert_text import sanitize_for_forge
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
+from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, match_source_issue
+from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts.evidence import append_evidence
 from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, append_receipt
 from cluster.agents.receipts.registry import IdentityCache
@@ -88,9 +88,9 @@ class MergeMessageWriter:
         )
         if new := [each for each in list_uncertified_names(receipt) if each not in self._uncertified]:
             self._uncertified.update(new)
-            reason = f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them"
+            reason = f"no admin has certified the keys of {format_name_list(new)}, so `swoosh audit` will not know them"
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
-            self._warnings.warn_of_event(MergeWarning(Problem.KEYS_UNCERTIFIED, reason, advice))
+            self._warnings.warn_of_event(MergeWarning(MergerProblem.KEYS_UNCERTIFIED, reason, advice))
         text = f"{self._format_summary(name, task, rules)}\nChecked: {_format_checked_trailer(checked, index + 1)}"
         if rebased_commit:
             text += f"\nSubmission: {task.commit}"
@@ -106,16 +106,17 @@ class MergeMessageWriter:
         """
         is_written_by_user = not (task.outside or task.added_by or task.part_of or rules.delivery)
         title, agent = (
-            one_line(each) if is_written_by_user else inert(one_line(each)) for each in (task.title, task.agent)
+            to_one_line(each) if is_written_by_user else sanitize_for_forge(to_one_line(each))
+            for each in (task.title, task.agent)
         )
         owner_name = self._registry.name(task.owner)
         trailers = [
             ("Task", name),
-            ("Done-by", agent if task.agent == owner_name else f"{agent} ({one_line(owner_name)})"),
+            ("Done-by", agent if task.agent == owner_name else f"{agent} ({to_one_line(owner_name)})"),
         ]
-        approvers = [self._registry.name(principal) for principal in reviews_of(task)]
-        trailers += [("Approved-by", one_line(each)) for each in approvers]
-        if issue := own_issue(task) if rules.delivery else ISSUE.fullmatch(task.source):
+        approvers = [self._registry.name(principal) for principal in get_real_review_verdicts(task)]
+        trailers += [("Approved-by", to_one_line(each)) for each in approvers]
+        if issue := match_source_issue(task) if rules.delivery else ISSUE_URL_PATTERN.fullmatch(task.source):
             # the forge then closes the issue
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))
         lines = "\n".join(f"{key}: {value}" for key, value in trailers)

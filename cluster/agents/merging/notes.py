@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.agents.merging.warnings import MergerWarnings
-from cluster.agents.policy.merging.problems import Problem, full_text
+from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
 from swoosh.state import MergeWarning
 
-BLOCKING_PROBLEMS = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
+BLOCKING_PROBLEMS = (MergerProblem.TARGET_CHECKED_OUT, MergerProblem.TARGET_DIVERGED, MergerProblem.REPOSITORY_ERROR)
 """These problems matter even while no task is waiting, since they also keep the user's commits from the target."""
 
 
@@ -23,7 +23,7 @@ class MergerReporter:
         self.warnings, self.notify, self._reports_events = warnings, notify, reports_events
         self._delays: dict[str, MergeWarning] = {}
         self._printed: dict[str, MergeWarning] = {}
-        """``_delays`` and ``_printed`` are both keyed by ``MergeWarning.task``."""
+        """``_delays`` and ``_wrap_raw_output`` are both keyed by ``MergeWarning.task``."""
 
     def begin_pass(self) -> None:
         """Forget the delays of the last pass. Those that still apply will be found again."""
@@ -37,7 +37,7 @@ class MergerReporter:
         self._delays[reason.task] = reason
         if not quietly and self._printed.get(reason.task) != reason:
             self._printed[reason.task] = reason
-            self.notify(full_text(reason))
+            self.notify(format_full_warning(reason))
 
     def find_delay(self, task: str) -> MergeWarning | None:
         """Return why a task is waiting, or None if nothing delays it."""

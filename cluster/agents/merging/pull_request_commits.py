@@ -11,17 +11,17 @@ from cluster.agents.git.branches import Branches, task_branch
 from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import MERGER_NAME, Git, GitError, author_variables
 from cluster.agents.git.user_commits import SigningFailed, UserCommitWriter
-from cluster.agents.policy.commits.model import Change, SigningSettings
+from cluster.agents.policy.commits.model import CommitChange, SigningSettings
 from cluster.agents.receipts.change_format import Sign, sign_change_receipt
 from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, parse_receipt
 from cluster.agents.receipts.history import read_commits
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.verify import verify_merge
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import HookRefused
-from cluster.agents.workspace.message_hooks import accepted_messages
-from cluster.runtime.clock import done_by
-from cluster.runtime.together import end_all
+from cluster.agents.workspace.message_hooks import choose_accepted_messages
+from cluster.runtime.clock import wait_until_deadline
+from cluster.runtime.together import cancel_and_wait
 from swoosh.state import TaskRules
 
 SIGNING_SECONDS = 60.0
@@ -32,7 +32,7 @@ _AUTHOR = {"GIT_AUTHOR_NAME": "%an", "GIT_AUTHOR_EMAIL": "%ae", "GIT_AUTHOR_DATE
 class GitPullRequestCommits:
     """Implements ``PullRequestCommits`` with git. That protocol describes the methods."""
 
-    def __init__(self, workspaces: Workspaces) -> None:
+    def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
         self._branches = Branches(self._home.git_folder, self._home.remote)
         self._git, self._receipts = self._branches.git, ReceiptStore(self._home.git_folder)
@@ -51,7 +51,7 @@ class GitPullRequestCommits:
         """Return the first of these messages that the git hooks of ``base`` accept, or None if they accept none."""
         identity = (await self._open_commit_writer(sign=False)).identity
         try:
-            accepted = await accepted_messages(
+            accepted = await choose_accepted_messages(
                 self._workspaces, rules, base, task_branch(task), identity, [(task, messages)]
             )
         except HookRefused:
@@ -72,11 +72,11 @@ class GitPullRequestCommits:
             return await user.commit(tree, parent, message)
         writing = asyncio.ensure_future(user.commit(tree, parent, message))
         try:
-            if not await done_by(clock, clock.monotonic() + SIGNING_SECONDS, writing):
+            if not await wait_until_deadline(clock, clock.monotonic() + SIGNING_SECONDS, writing):
                 raise SigningFailed(f"git's signing program has not answered for {SIGNING_SECONDS:g} s")
             return writing.result()
         finally:
-            await end_all([writing])
+            await cancel_and_wait([writing])
 
     async def _open_commit_writer(self, *, sign: bool) -> UserCommitWriter:
         """Return a writer of commits in the user's name.
@@ -96,13 +96,13 @@ class GitPullRequestCommits:
         """Push a submission to a separate ref, so that other machines can fetch it after the task's branch moves."""
         await self._branches.keep_submission(task, commit)
 
-    async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
+    async def store_receipt(self, merge: str, changes: Sequence[CommitChange], sign: Sign) -> None:
         """Store and share a signed statement that the receipt of ``merge`` also covers these changes."""
         (commit,) = (await read_commits(self._git, [merge])).values()
         await self._sign_and_store_receipt(commit, changes, parse_receipt(commit).receipt.identities, sign)
 
     async def extend_receipt(
-        self, task: str, submission: str, change: Change, signer: tuple[ReceiptIdentity, ...], sign: Sign
+        self, task: str, submission: str, change: CommitChange, signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         """Store and share a signed statement that a submission's receipt also covers one more change."""
         with suppress(GitError):
@@ -114,7 +114,7 @@ class GitPullRequestCommits:
                 return
 
     async def _sign_and_store_receipt(
-        self, merge: RawCommit, changes: Sequence[Change], signer: tuple[ReceiptIdentity, ...], sign: Sign
+        self, merge: RawCommit, changes: Sequence[CommitChange], signer: tuple[ReceiptIdentity, ...], sign: Sign
     ) -> None:
         fingerprints = await compute_fingerprints(
             self._git, [(each.before, each.after) for each in changes if each.before]

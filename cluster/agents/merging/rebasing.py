@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import QueueSnapshot
-from cluster.agents.policy.commits.model import Change, Commit
-from cluster.agents.policy.merging.target import Target, began_on
+from cluster.agents.policy.commits.model import CommitChange, HistoryCommit
+from cluster.agents.policy.merging.target import TargetBranchState, find_latest_attempt_base
 from swoosh.state import BoardTask
 
 _TRAILER = "Swoosh-Carried-From"
@@ -22,14 +22,14 @@ class InseparableChange(NamedTuple):
 
 
 async def find_own_change(
-    repository: MergeRepository, snapshot: QueueSnapshot, target: Target, task: BoardTask
-) -> Change | InseparableChange | None:
+    repository: MergeRepository, snapshot: QueueSnapshot, target: TargetBranchState, task: BoardTask
+) -> CommitChange | InseparableChange | None:
     """Return the change to apply instead of merging a submission that builds on commits which the target has lost.
 
     Return None if a plain merge brings in only the submission's own work. An agent can name any base, but the base is
     trusted only if it was once on the target, since the reviewer has seen no diff against any other commit.
     """
-    following, base = snapshot.following, task.base or began_on(task)
+    following, base = snapshot.following, task.base or find_latest_attempt_base(task)
     tips, lost = [target.tip, *filter(None, [target.base_tip])], list[str]()
     if not (base and await repository.contains(target.tip, base)):
         replaced = [each.id for each in await repository.read_commits(following.replaced)]
@@ -45,10 +45,10 @@ async def find_own_change(
             for each in commits:
                 if each.id in following.removed:
                     return InseparableChange(each.id)
-    return Change(lost[0], task.commit) if lost else None
+    return CommitChange(lost[0], task.commit) if lost else None
 
 
-async def write_rebased_commit(repository: MergeRepository, original: Commit, tree: str, parent: str) -> str:
+async def write_rebased_commit(repository: MergeRepository, original: HistoryCommit, tree: str, parent: str) -> str:
     """Write a commit with the author and message of ``original``, and return it.
 
     A trailer names the original, which makes the commit differ from every earlier copy.

@@ -8,8 +8,8 @@ from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.merging.interfaces import MergeRepository, TrialMerge
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
-from cluster.agents.policy.merging.problems import Problem, files_rewritten
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.merging.problems import MergerProblem, build_rewritten_files_warning
+from cluster.agents.policy.text import format_name_list
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
 from swoosh.state import CheckOutcome, CheckPurpose
@@ -68,11 +68,11 @@ class CheckRecorder:
         )
         await self._log.finish_check(check)
         if result.rewritten:
-            self._notes.warnings.warn(files_rewritten(result.rewritten), about=result.rewritten)
+            self._notes.warnings.warn(build_rewritten_files_warning(result.rewritten), about=result.rewritten)
             await self._notes.warnings.record(snapshot.queue)  # record the warning before anybody can see the merge
         elif result.passed:
-            self._notes.warnings.clear(Problem.FILES_REWRITTEN)
-        if result.passed and snapshot.check_results(merged.tree).failures(merged.tree):
-            blameless = f", so {listed(tasks, _TASKS_NAMED_MAX)} is not to blame" if len(tasks) == 1 else ""
+            self._notes.warnings.clear(MergerProblem.FILES_REWRITTEN)
+        if result.passed and snapshot.check_results(merged.tree).list_recent_failures(merged.tree):
+            blameless = f", so {format_name_list(tasks, _TASKS_NAMED_MAX)} is not to blame" if len(tasks) == 1 else ""
             self._notes.notify(f"the check is flaky: it failed and then passed on the same files{blameless}")
         return result

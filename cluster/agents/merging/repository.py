@@ -23,12 +23,12 @@ from cluster.agents.merging.history import read_commits, read_edits, read_histor
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.pull_request_commits import GitPullRequestCommits
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.policy.commits.model import Change, Commit, FileEdit
+from cluster.agents.policy.commits.model import CommitChange, FileEdit, HistoryCommit
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.store import ReceiptStore
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import Clock
-from swoosh.hashing import digest_hex, is_commit
+from swoosh.hashing import compute_hex_digest, is_commit
 from swoosh.state import TaskRules
 
 
@@ -36,7 +36,7 @@ class GitMergeRepository:
     """Implements ``MergeRepository`` with git. ``sandbox`` confines the setup command and the check."""
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode = SandboxMode.OFF) -> None:
-        self._home, self._workspaces = home, Workspaces(home, clock, sandbox)
+        self._home, self._workspaces = home, WorkspaceFactory(home, clock, sandbox)
         self._branches, self.trial_merges = Branches(home.git_folder, home.remote), TrialMerger(self._workspaces)
         self._git, self.pull_commits = self._branches.git, GitPullRequestCommits(self._workspaces)
         self._last_tree = ("", "")
@@ -57,7 +57,7 @@ class GitMergeRepository:
     @property
     def machine(self) -> str:
         """A short hash of the host name and the git folder, which identifies where checks run."""
-        return digest_hex("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
+        return compute_hex_digest("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
 
     @asynccontextmanager
     async def reserve(self) -> AsyncIterator[bool]:
@@ -142,19 +142,19 @@ class GitMergeRepository:
         """Return the newest ancestors that ``commit`` shares with ``others``, except those that ``tips`` contain."""
         return await self._branches.find_merge_bases_outside(commit, others, tips)
 
-    async def read_commits(self, names: Sequence[str]) -> list[Commit]:
+    async def read_commits(self, names: Sequence[str]) -> list[HistoryCommit]:
         """Read these commits, and skip any that this repository lacks."""
         return await read_commits(self._git, names)
 
-    async def read_edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+    async def read_edits(self, changes: Sequence[CommitChange]) -> dict[CommitChange, frozenset[FileEdit]]:
         """Return the edits that each change makes to files. A renamed file counts as deleted and added."""
         return await read_edits(self._git, changes)
 
-    async def compute_change_id(self, change: Change) -> str:
+    async def compute_change_id(self, change: CommitChange) -> str:
         """Return the id of a change, which stays the same if the change is applied to another base."""
         return await compute_change_id(self._git, await self._commit_before(change), change.after)
 
-    async def _commit_before(self, change: Change) -> str:
+    async def _commit_before(self, change: CommitChange) -> str:
         return change.before or await self.commit(await self._git("mktree"), [], "No files\n")
 
     async def tree(self, commit: str) -> str:
@@ -175,7 +175,7 @@ class GitMergeRepository:
         first_parent: bool = True,
         paths: Sequence[str] = (),
         most: int = 0,
-    ) -> list[Commit]:
+    ) -> list[HistoryCommit]:
         """Return ``tip`` and its ancestors, oldest first. ``MergeRepository.history`` describes the arguments."""
         return await read_history(self._git, tip, without, first_parent=first_parent, paths=paths, most=most)
 
@@ -184,7 +184,7 @@ class GitMergeRepository:
         return await self.trial_merges.merge(onto, commit, rules)
 
     async def apply(
-        self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True
+        self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True
     ) -> TrialMerge | MergeConflict:
         """Apply a change to ``onto``, like a cherry-pick, without moving a branch."""
         return await self.trial_merges.apply(

@@ -34,8 +34,8 @@ from cluster.agents.merging.lock_conflicts import (
     regenerate_lock_files,
 )
 from cluster.agents.policy.changelogs.merge import is_changelog
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.snapshot import GITLINK
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 
@@ -55,7 +55,7 @@ _PROGRAM_SETTINGS = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
 class TrialMerger:
     """Makes trial merges in one repository. Any workspace that it needs is deleted at the end of ``async with``."""
 
-    def __init__(self, workspaces: Workspaces) -> None:
+    def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
         self._variables = {
             **author_variables(MERGER_NAME, **_SETTINGS),
@@ -149,7 +149,7 @@ class TrialMerger:
             return None
         fields = iter(output.split("\0"))
         tree, unmerged = next(fields), parse_unmerged(takewhile(bool, fields))
-        if not tree or any(each.mode == GITLINK for stages in unmerged.values() for each in stages.values()):
+        if not tree or any(each.mode == GITLINK_MODE for stages in unmerged.values() for each in stages.values()):
             return None
         messages = _parse_merge_messages(fields)
         merged_by_line = {path for kind, paths in messages if kind == "Auto-merging" for path in paths}
@@ -205,7 +205,7 @@ class TrialMerger:
     async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> TrialMerge:
         merged = await _write_trial_commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
-        await workspace.export(merged.commit, ref)
+        await workspace.export_commit(merged.commit, ref)
         await Git(self._git_folder)("update-ref", "-d", ref)
         return merged
 

@@ -11,8 +11,8 @@ from collections.abc import Callable, Hashable
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.merging.problems import Problem, full_text
-from cluster.agents.policy.text import head
+from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
+from cluster.agents.policy.text import sanitize_head
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused
@@ -44,20 +44,20 @@ class MergerWarnings:
             self._to_raise[warning.key] = warning
             self._to_clear.discard(warning.key)
             if not quietly:
-                self._notify(full_text(warning))
+                self._notify(format_full_warning(warning))
 
     def warn_of_event(self, warning: MergeWarning) -> None:
         """Raise a warning about something that has just happened, even if the same has happened before."""
         self._active.pop(warning.key, None)
         self.warn(warning)
 
-    def clear(self, code: Problem, task: str = "") -> bool:
+    def clear(self, code: MergerProblem, task: str = "") -> bool:
         """Clear a warning because its cause is gone. Return whether this merger had raised it."""
         self._to_raise.pop((code, task), None)
         self._to_clear.add((code, task))
         return self._active.pop((code, task), None) is not None
 
-    def is_active(self, code: Problem) -> bool:
+    def is_active(self, code: MergerProblem) -> bool:
         """Return whether this merger has an active warning with this code."""
         return any(each == code for each, _ in self._active)
 
@@ -91,7 +91,9 @@ class MergerWarnings:
             self._is_recording = False
 
     async def _propose_warning(self, warning: MergeWarning) -> Outcome:
-        text, advice, detail = (head(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail))
+        text, advice, detail = (
+            sanitize_head(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail)
+        )
         outcome = await self._board.warn(replace(warning, text=text or warning.code, advice=advice, detail=detail))
         if isinstance(outcome, Refused) and outcome.findings:
             return await self._board.warn(replace(warning, text=FORBIDDEN_TEXT_PLACEHOLDER, advice="", detail=""))

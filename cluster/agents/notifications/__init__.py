@@ -1,1 +1,3 @@
-"""Tells the user by chat, mail or phone when something needs them, and when all is done: `swoosh up --notify`."""
+"""Notifies the user by chat, mail or phone when something needs their attention, and when all work is done: `swoosh
+up --notify`.
+"""

@@ -1,8 +1,8 @@
-"""A program that hands one message to the apprise library: ``python -m cluster.agents.notifications.apprise_process``.
+"""Passes one message to the apprise library. Run it as ``python -m cluster.agents.notifications.apprise_process``.
 
-It is a process of its own because apprise blocks, for minutes if a server hangs, and a process can be killed. It reads
-JSON from standard input, since a URL holds secrets and every user can read a command line. It fails with one line on
-standard output that says why.
+It is a separate process because apprise blocks, for minutes if a server hangs, and a process can be killed. It reads
+JSON from standard input, since a URL holds secrets and every user can read a command line. On failure, it prints the
+reason as one line on standard output.
 """
 
 from __future__ import annotations
@@ -14,14 +14,16 @@ import sys
 import apprise
 
 
-def check(urls: list[str]) -> str | None:
-    """Which URL apprise cannot use, if any. The URL itself is not repeated."""
+def find_url_error(urls: list[str]) -> str | None:
+    """Return an error message for the first URL that apprise cannot use, or None. The message does not contain the
+    URL.
+    """
     wrong = [number for number, url in enumerate(urls, start=1) if apprise.Apprise.instantiate(url) is None]
     return f"apprise cannot use URL number {wrong[0]}" if wrong else None
 
 
-def send(url: str, title: str, body: str, kind: str) -> str | None:
-    """Send plain text. Returns why that has failed, if it has."""
+def send_with_apprise(url: str, title: str, body: str, kind: str) -> str | None:
+    """Send a plain text message. Return the reason for a failure, or None on success."""
     service = apprise.Apprise.instantiate(url)
     assert service is not None, "it was checked at the start"
     result = apprise.Apprise(service).notify(
@@ -32,6 +34,6 @@ def send(url: str, title: str, body: str, kind: str) -> str | None:
 
 if __name__ == "__main__":
     request = json.load(sys.stdin)
-    if failure := check(request["check"]) if "check" in request else send(**request):
+    if failure := find_url_error(request["check"]) if "check" in request else send_with_apprise(**request):
         print(failure)
         sys.exit(1)

@@ -8,54 +8,60 @@ from collections.abc import Mapping, Sequence
 from importlib.util import find_spec
 from urllib.parse import unquote
 
-from cluster.agents.policy.reports.notifications import Message
-from cluster.agents.policy.scrubbing import Scrubber
-from cluster.agents.policy.text import short_line
-from cluster.runtime.children import ChildProcess, Stream, python_command
-from cluster.runtime.clock import Clock, within
+from cluster.agents.policy.reports.notifications import NotificationMessage
+from cluster.agents.policy.scrubbing import SecretScrubber
+from cluster.agents.policy.text import to_short_line
+from cluster.runtime.children import ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.clock import Clock, run_with_timeout
 
-SEND_SECONDS = 60.0
+SEND_TIMEOUT_SECONDS = 60.0
 
 
 class SendFailed(Exception):
-    """The message has not arrived, or that is not known. The text says why."""
+    """The message was not delivered, or its outcome is unknown. The error message gives the reason."""
 
 
-async def check_urls(urls: Sequence[str], clock: Clock) -> None:
-    """Check that apprise is installed and understands the URLs. Nothing is sent.
+async def check_notification_urls(urls: Sequence[str], clock: Clock) -> None:
+    """Check that apprise is installed and understands the URLs. Send nothing.
 
     Raises:
-        ValueError: saying what to do.
+        ValueError: The check failed. The message says what to do.
     """
     if find_spec("apprise") is None:
         raise ValueError("--notify needs the extra swoosh[notify]; in a clone, run: uv tool install '.[notify]'")
     try:
-        await _run({"check": urls}, clock)
+        await _run_apprise_process({"check": urls}, clock)
     except SendFailed as error:
         raise ValueError(
             f"--notify: {error}. Write one such as ntfys://ntfy.sh/TOPIC; docs/notifications.md has more forms"
         ) from None
 
 
-async def send(url: str, message: Message, clock: Clock) -> None:
-    """Send one message.
+async def send_notification(url: str, message: NotificationMessage, clock: Clock) -> None:
+    """Send one message to the URL.
 
     Raises:
-        SendFailed: it has not arrived.
+        SendFailed: The message was not delivered.
     """
     try:
-        await _run({"url": url, "title": message.title, "body": message.body, "kind": message.tone}, clock)
+        await _run_apprise_process(
+            {"url": url, "title": message.title, "body": message.body, "kind": message.tone}, clock
+        )
     except SendFailed as error:
         parts = re.split(r"[/:@?&=]", url)
-        raise SendFailed(short_line(Scrubber([url, *parts, *map(unquote, parts)]).scrub(str(error)))) from None
+        raise SendFailed(to_short_line(SecretScrubber([url, *parts, *map(unquote, parts)]).scrub(str(error)))) from None
 
 
-async def _run(request: Mapping[str, object], clock: Clock) -> None:
-    child = ChildProcess(python_command(f"{__package__}.apprise_process"), stdin=Stream.PIPE, stdout=Stream.PIPE)
+async def _run_apprise_process(request: Mapping[str, object], clock: Clock) -> None:
+    child = ChildProcess(
+        build_python_command(f"{__package__}.apprise_process"), stdin=StdioTarget.PIPE, stdout=StdioTarget.PIPE
+    )
     try:
-        async with child.running() as process:
-            said, _ = await within(clock, SEND_SECONDS, process.communicate(json.dumps(request).encode()))
+        async with child.run_during_block() as process:
+            output, _ = await run_with_timeout(
+                clock, SEND_TIMEOUT_SECONDS, process.communicate(json.dumps(request).encode())
+            )
     except OSError as error:  # a TimeoutError is one too
         raise SendFailed(str(error)) from None
     if process.returncode:
-        raise SendFailed(said.decode(errors="replace").strip() or f"apprise ended with code {process.returncode}")
+        raise SendFailed(output.decode(errors="replace").strip() or f"apprise ended with code {process.returncode}")

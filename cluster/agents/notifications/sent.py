@@ -1,6 +1,6 @@
-"""Remembers which events each destination has been told of, so that a restart repeats none.
+"""Remembers which events were sent to each destination, so that a restart repeats none.
 
-An event is recorded after its message was accepted. If the process dies in between, it is sent once more.
+An event is recorded after its message was accepted. If the process dies in between, the event is sent again.
 """
 
 from __future__ import annotations
@@ -11,35 +11,43 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.runtime.durable import new_file
-from swoosh.errors import UNREADABLE
-from swoosh.hashing import digest_hex
+from cluster.runtime.durable import replace_file_atomically
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+from swoosh.hashing import compute_hex_digest
 
 PAST_EVENTS_KEPT = 1_000
-"""Besides the present ones. A need can vanish and come back: a submission is one only while no reviewer runs."""
+"""This many past events are remembered besides the current ones, because an event can vanish and return.
+
+For example, a submission needs a person only while no reviewer runs.
+"""
 
 
 class SentEvents:
-    """The keys of the events that were sent to one URL. The file is named by a hash that is too short to reveal it."""
+    """Stores the keys of the events that were sent to one URL.
+
+    The file name is a hash that is too short to reveal the URL.
+    """
 
     def __init__(self, folder: Path, url: str) -> None:
-        self._path = folder / f"{digest_hex('notify', url.encode(errors='replace'))[:8]}.json"
+        self._path = folder / f"{compute_hex_digest('notify', url.encode(errors='replace'))[:8]}.json"
         self._keys: dict[str, None] = {}
-        with suppress(FileNotFoundError, *UNREADABLE):
+        with suppress(FileNotFoundError, *DECODE_OR_DEPTH_ERRORS):
             self._keys = dict.fromkeys(msgspec.json.decode(self._path.read_bytes(), type=list[str]))
 
     def __contains__(self, key: str) -> bool:
         return key in self._keys
 
-    def record(self, present: Collection[str]) -> None:
-        """Note that all present events have been sent. That holds for this run even if it cannot be stored.
+    def mark_sent(self, present: Collection[str]) -> None:
+        """Record that all ``present`` events have been sent.
+
+        This process remembers that even if the file cannot be written.
 
         Raises:
-            OSError: it cannot be stored.
+            OSError: The file cannot be written.
         """
         latest = dict.fromkeys(present)
         past = [key for key in self._keys if key not in latest][-PAST_EVENTS_KEPT:]
         self._keys = dict.fromkeys(past) | latest
         self._path.parent.mkdir(exist_ok=True)
-        with new_file(self._path) as draft:
+        with replace_file_atomically(self._path) as draft:
             draft.write_bytes(msgspec.json.encode(list(self._keys)))

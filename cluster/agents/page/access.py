@@ -22,36 +22,36 @@ from cluster.agents.page import files
 from cluster.agents.page.responses import PageError
 from cluster.runtime import system
 
-_THIS_MACHINE = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?", re.IGNORECASE)
-"""With any port, since SSH may forward the page to another one."""
+_LOCAL_HOST_PATTERN = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?", re.IGNORECASE)
+"""Matches a loopback host with any port, since SSH may forward the page to another port."""
 
 
-def guard(token: Callable[[], str]) -> Middleware:
+def create_access_middleware(token: Callable[[], str]) -> Middleware:
     """Return the middleware that refuses all requests but the user's. ``token`` returns the token that is valid now."""
     admitted: WeakSet[asyncio.Task[None]] = WeakSet()  # aiohttp has one task for each connection
 
     @web.middleware
     async def check(request: web.Request, handler: Handler) -> web.StreamResponse:
         if request.task not in admitted:
-            _check_user(request)
+            _check_connection_owner(request)
             admitted.add(request.task)
-        _check_names(request)
-        if request.match_info.handler is not files.get_file:
+        _check_host_and_origin(request)
+        if request.match_info.handler is not files.get_static_file:
             _check_token(request, token())
         return await handler(request)
 
     return check
 
 
-def _check_user(request: web.Request) -> None:
+def _check_connection_owner(request: web.Request) -> None:
     ends = request.get_extra_info("sockname"), request.get_extra_info("peername")
-    if None in ends or system.is_other_user(*ends):
+    if None in ends or system.is_connection_from_other_user(*ends):
         raise PageError(HTTPStatus.FORBIDDEN, "Only the user who started this page's server can use it.")
 
 
-def _check_names(request: web.Request) -> None:
+def _check_host_and_origin(request: web.Request) -> None:
     host, origin = request.headers.get("Host", ""), request.headers.get("Origin")
-    if not _THIS_MACHINE.fullmatch(host):
+    if not _LOCAL_HOST_PATTERN.fullmatch(host):
         raise PageError(
             HTTPStatus.FORBIDDEN,
             "This page answers only at 127.0.0.1 and localhost. From another machine, forward its port with SSH.",

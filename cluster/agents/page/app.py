@@ -1,4 +1,4 @@
-"""Puts the routes of the page server together. Whatever goes wrong in a request becomes an error response."""
+"""Assembles the routes of the page server. Any exception in a request becomes an error response."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from cluster.agents.page import (
     transcripts,
     views,
 )
-from cluster.agents.page.address import token_of
-from cluster.agents.page.context import PAGE, Page
+from cluster.agents.page.address import load_or_create_token
+from cluster.agents.page.context import PAGE_APP_KEY, PageContext
 from cluster.agents.page.responses import PageError
 from swoosh.client import ClientError, Unavailable
-from swoosh.client.transport import Lost, NotSent
+from swoosh.client.transport import RequestNotSent, ResponseLost
 
-ROUTES = (
+ROUTE_TABLES = (
     files.routes,
     node_reads.routes,
     result.routes,
@@ -41,66 +41,71 @@ ROUTES = (
     transcripts.routes,
     views.routes,
 )
-_HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer"}
+_DEFAULT_RESPONSE_HEADERS = {
+    "Cache-Control": "no-store",
+    "X-Content-Type-Options": "nosniff",
+    "Referrer-Policy": "no-referrer",
+}
 
 
-def application(page: Page) -> web.Application:
-    """The page server, not yet listening."""
+def create_page_app(page: PageContext) -> web.Application:
+    """Create the page server's application, without listening yet."""
     membership = page.home.membership
-    app = guarded_application(
-        lambda: token_of(page.home), lambda: node_reads.Nodes(membership().endpoints, membership().read_token())
+    app = create_guarded_app(
+        lambda: load_or_create_token(page.home),
+        lambda: node_reads.NodeProxy(membership().endpoints, membership().read_token()),
     )
-    app[PAGE], app[actions.BOARD] = page, page.board
-    app[diffs.LISTINGS] = {}
-    app[result.CACHE] = result.OutstandingCache()
-    for routes in ROUTES:
+    app[PAGE_APP_KEY], app[actions.BOARD_APP_KEY] = page, page.board
+    app[diffs.LISTING_CACHE_APP_KEY] = {}
+    app[result.OUTSTANDING_CACHE_APP_KEY] = result.OutstandingWorkCache()
+    for routes in ROUTE_TABLES:
         app.add_routes(routes)
     return app
 
 
-def guarded_application(token: Callable[[], str], connect: Callable[[], node_reads.Nodes]) -> web.Application:
+def create_guarded_app(token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]) -> web.Application:
     """Return an application without routes that lets only the user in, and turns errors into responses."""
 
     async def connected(app: web.Application) -> AsyncIterator[None]:
-        nodes = app[node_reads.NODES] = connect()
+        nodes = app[node_reads.NODE_PROXY_APP_KEY] = connect()
         yield
         await nodes.close()
 
-    app = web.Application(middlewares=[_answer_errors, access.guard(token)])
+    app = web.Application(middlewares=[_error_middleware, access.create_access_middleware(token)])
     app.cleanup_ctx.append(connected)
-    app.on_response_prepare.append(_add_headers)
+    app.on_response_prepare.append(_add_default_headers)
     return app
 
 
-async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:
-    for name, value in _HEADERS.items():
+async def _add_default_headers(request: web.Request, response: web.StreamResponse) -> None:
+    for name, value in _DEFAULT_RESPONSE_HEADERS.items():
         response.headers.setdefault(name, value)
 
 
 @web.middleware
-async def _answer_errors(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def _error_middleware(request: web.Request, handler: Handler) -> web.StreamResponse:
     try:
         return await handler(request)
     except Exception as error:
-        return _explained(error, request).response()
+        return _to_page_error(error, request).to_response()
 
 
-def _explained(error: Exception, request: web.Request) -> PageError:
+def _to_page_error(error: Exception, request: web.Request) -> PageError:
     match error:
         case PageError():
             return error
         case web.HTTPException():
             return PageError(HTTPStatus(error.status), f"{request.method} {request.path[:200]}: {error.reason}.")
-        case Unavailable() | NotSent() | Lost():
+        case Unavailable() | RequestNotSent() | ResponseLost():
             return PageError(HTTPStatus.SERVICE_UNAVAILABLE, f"The cluster does not answer ({error}).")
         case ClientError():
             return PageError(HTTPStatus.BAD_GATEWAY, f"The cluster refused to answer ({error}).")
         case RepositoryError() | OSError():
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, str(error))
-        case _ if PAGE not in request.app:
+        case _ if PAGE_APP_KEY not in request.app:
             traceback.print_exception(error)
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, f"Unexpected {error!r}. Please report it.")
         case _:
-            request.app[PAGE].log("".join(traceback.format_exception(error)))
+            request.app[PAGE_APP_KEY].log("".join(traceback.format_exception(error)))
             sentence = f"Unexpected {error!r}. Please report it, with the traceback in .git/swoosh/up.log."
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, sentence)

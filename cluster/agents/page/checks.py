@@ -1,4 +1,4 @@
-"""``GET /local/check-output``: what a check has printed, if it ran on this machine."""
+"""Serves ``GET /local/check-output``, which returns the output of a check that ran on this machine."""
 
 from __future__ import annotations
 
@@ -11,19 +11,22 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.checks.output import output_file
-from cluster.agents.page.context import PAGE
-from cluster.agents.page.responses import PageError, json_response, parameter
-from cluster.agents.transcripts.scrubbing import scrubber_for
+from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.responses import PageError, json_response, require_query_parameter
+from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 
 routes = web.RouteTableDef()
 
 START_BYTES, END_BYTES = 64 << 10, 448 << 10
 """How much is sent of a longer output. Programs say at the end what went wrong."""
-_HASH = re.compile(r"sha256-[0-9a-f]{64}")
+_OUTPUT_HASH_PATTERN = re.compile(r"sha256-[0-9a-f]{64}")
 
 
 class CheckOutput(msgspec.Struct, frozen=True):
-    """The output without secrets and colours. If ``left_out`` bytes are missing, a line in the text says where."""
+    """Holds a check's output without secrets and colours.
+
+    If ``left_out`` bytes are omitted, a line in the text marks the place.
+    """
 
     text: str
     left_out: int
@@ -32,25 +35,28 @@ class CheckOutput(msgspec.Struct, frozen=True):
 
 @routes.get("/local/check-output")
 async def get_check_output(request: web.Request) -> web.Response:
-    """The output whose hash is the parameter ``output``."""
-    page, output = request.app[PAGE], parameter(request, "output")
-    if not _HASH.fullmatch(output):
+    """Respond with the check output whose hash is the query parameter ``output``."""
+    page, output = request.app[PAGE_APP_KEY], require_query_parameter(request, "output")
+    if not _OUTPUT_HASH_PATTERN.fullmatch(output):
         raise PageError(HTTPStatus.BAD_REQUEST, "The parameter output must be a hash, sha256-….")
     path = output_file(page.home, output)
     try:
         with path.open("rb") as file:
-            start, left_out, end = _start_and_end(file)
+            start, left_out, end = _read_head_and_tail(file)
     except FileNotFoundError:
         sentence = "This machine does not have the output. The check ran elsewhere, or its output has been deleted."
         raise PageError(HTTPStatus.NOT_FOUND, sentence) from None
     gap = f"[{left_out:,} bytes are left out here. The whole output is in {path}]\n" if left_out else ""
-    scrub = scrubber_for(page.logs).scrub
+    scrub = build_transcript_scrubber(page.transcripts_folder).scrub
     text = scrub(start.decode(errors="replace")) + gap + scrub(end.decode(errors="replace"))
     return json_response(CheckOutput(text, left_out, str(path)))
 
 
-def _start_and_end(file: BinaryIO) -> tuple[bytes, int, bytes]:
-    """The first lines, the number of bytes between, and the last lines. Half a line could hide half a secret."""
+def _read_head_and_tail(file: BinaryIO) -> tuple[bytes, int, bytes]:
+    """Return the first lines, the number of omitted bytes, and the last lines.
+
+    Cut only at line ends, since a partial line could contain part of a secret.
+    """
     size = os.fstat(file.fileno()).st_size
     if size <= START_BYTES + END_BYTES:
         return file.read(), 0, b""

@@ -1,4 +1,4 @@
-"""What the handlers of the page server share. A handler gets it with ``request.app[PAGE]``."""
+"""Defines the context that the page server's handlers share. A handler gets it with ``request.app[PAGE_APP_KEY]``."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from pathlib import Path
 from aiohttp import web
 
 from cluster.agents.home import Home
-from cluster.agents.policy.notices import Notice
-from cluster.agents.policy.views.source import LocalAgent, Source
+from cluster.agents.policy.notices import UserNotice
+from cluster.agents.policy.views.source import BoardViewSource, LocalAgent
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
-from swoosh.client.tasks import Snapshot
+from swoosh.client.tasks import FullBoardSnapshot
 
-NAMES_SECONDS = 2.0
-"""How long the names of the keys are remembered."""
+NAME_CACHE_SECONDS = 2.0
+"""The registered names of keys are cached for this long."""
 
 
 @dataclass(slots=True)
-class Page:
-    """The repository, its board, and the agents of this process.
+class PageContext:
+    """Gives handlers the repository, its board, and the agents of this process.
 
     Attributes:
         board: signs with the user's key.
         log: writes a line to the log of `swoosh up`.
         agents: what each agent of this process is doing, by its name.
         agents_changed: is set at the next change of ``agents``, and then replaced by a new event.
-        notices: asks for the notices of the drivers of this process.
+        notices: collects the notices of the drivers of this process.
     """
 
     home: Home
@@ -40,46 +40,46 @@ class Page:
     log: Callable[[str], None]
     agents: dict[str, LocalAgent] = field(default_factory=dict)
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
-    notices: Callable[[], Sequence[Notice]] = tuple
+    notices: Callable[[], Sequence[UserNotice]] = tuple
     _statuses: dict[str, AgentStatus] = field(default_factory=dict)
     _names: Mapping[str, str] = field(default_factory=dict)
     _names_until: float = -math.inf
 
     @property
-    def logs(self) -> Path:
-        """The folder with the transcripts."""
+    def transcripts_folder(self) -> Path:
+        """Return the folder that contains the transcripts."""
         return self.home.folder / "logs"
 
     @property
     def now_ms(self) -> int:
-        """Milliseconds since the epoch."""
+        """Return the current time in milliseconds since the epoch."""
         return self.clock.wall_us() // 1000
 
-    async def snapshot(self) -> Snapshot:
-        """The board as it is now. Only what has changed since the last call is fetched.
+    async def read_snapshot(self) -> FullBoardSnapshot:
+        """Return the current board. Fetch only what has changed since the last call.
 
         Raises:
-            ClientError: the cluster does not answer. The server turns that into an error response.
+            ClientError: the cluster does not respond. The server turns that into an error response.
         """
         return await self.board.snapshot()
 
-    async def names(self) -> Mapping[str, str]:
-        """The registered name of each key. It raises what ``snapshot`` raises."""
+    async def read_key_names(self) -> Mapping[str, str]:
+        """Return the registered name of each key. Raise a ClientError if the cluster does not respond."""
         if self.clock.monotonic() >= self._names_until:
-            self._names, self._names_until = await self.board.names(), self.clock.monotonic() + NAMES_SECONDS
+            self._names, self._names_until = await self.board.names(), self.clock.monotonic() + NAME_CACHE_SECONDS
         return self._names
 
-    async def source(self, other: Board | None = None) -> Source:
-        """What the views of this board, or of that of an ``other`` project, are made from."""
-        board, names = other or self.board, await self.names()
+    async def build_view_source(self, other: Board | None = None) -> BoardViewSource:
+        """Collect the data from which views are built, for this board or that of an ``other`` project."""
+        board, names = other or self.board, await self.read_key_names()
         snapshot = await board.snapshot()
         if other:
-            return Source(board.project, snapshot, self.now_ms, names=names)
+            return BoardViewSource(board.project, snapshot, self.now_ms, names=names)
         agents = tuple(self.agents.values())
-        return Source(board.project, snapshot, self.now_ms, agents, names, self.notices())
+        return BoardViewSource(board.project, snapshot, self.now_ms, agents, names, self.notices())
 
-    def observe(self, status: AgentStatus) -> None:
-        """Note what an agent is doing, and tell the open tabs if that is new. Each tab then reads its view again."""
+    def record_agent_status(self, status: AgentStatus) -> None:
+        """Record an agent's status, and notify the open tabs if it has changed. Each tab then reloads its view."""
         if self._statuses.get(status.agent) == status:
             return
         self._statuses[status.agent] = status
@@ -91,4 +91,4 @@ class Page:
         self.agents_changed = asyncio.Event()
 
 
-PAGE = web.AppKey("page", Page)
+PAGE_APP_KEY = web.AppKey("page", PageContext)

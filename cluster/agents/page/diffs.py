@@ -15,29 +15,35 @@ from typing import NamedTuple
 import msgspec
 from aiohttp import web
 
-from cluster.agents.changes.comments import Placed, placed
-from cluster.agents.changes.comparison import Comparison, NothingToShow, TaskWork, Work, earlier_reviews
-from cluster.agents.changes.edits import sources
-from cluster.agents.changes.files import BYTES_MAX, ChangedFile, Fold, changed_files
-from cluster.agents.changes.isolated import isolated
-from cluster.agents.changes.listing import ListedFile, listed
-from cluster.agents.changes.rendering import Job, render
-from cluster.agents.page.context import PAGE
-from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
-from cluster.agents.policy.text import SHORT
+from cluster.agents.changes.comments import PlacedComment, place_past_comments
+from cluster.agents.changes.comparison import (
+    NoWorkToShow,
+    ShownWorkKind,
+    TaskCommitReader,
+    WorkComparison,
+    list_earlier_reviews,
+)
+from cluster.agents.changes.edits import load_file_diffs
+from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX, ChangedFile, FoldReason, read_changed_files
+from cluster.agents.changes.isolated import open_isolated_repository
+from cluster.agents.changes.listing import ChangedFileJson, build_file_json
+from cluster.agents.changes.rendering import RenderJob, render_diff_json
+from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.agents.take.outstanding import compare_with_merged_work
 from swoosh import limits
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 routes = web.RouteTableDef()
-_LINES_MAX = 500_000
+_FILE_LINES_MAX = 500_000
 """A file with more lines would take all the memory of a browser tab."""
-_KEPT = 8
-"""How many lists of files are remembered for the requests for their lines."""
+_CACHED_LISTINGS_MAX = 8
+"""This many file lists are cached for the later requests for their lines."""
 
 
-class Review(msgspec.Struct, frozen=True):
-    """A verdict on an earlier submission."""
+class EarlierReview(msgspec.Struct, frozen=True):
+    """Identifies a verdict on an earlier submission."""
 
     commit: str
     by: str
@@ -45,7 +51,7 @@ class Review(msgspec.Struct, frozen=True):
 
 
 class EarlierComment(msgspec.Struct, frozen=True):
-    """A comment of a past verdict. ``file``, ``line`` and ``removed`` are as in ``Placed``.
+    """Holds a comment of a past verdict, with its position in the current diff.
 
     It ``is_outdated`` if the work no longer has the line that it is about.
     """
@@ -62,31 +68,31 @@ class EarlierComment(msgspec.Struct, frozen=True):
 
 
 class CommentLimits(msgspec.Struct, frozen=True):
-    """What the board accepts with one verdict."""
+    """Holds the board's limits on the comments of one verdict."""
 
     count: int = limits.COMMENTS_MAX
     text_chars: int = limits.TEXT_CHARS_MAX
 
 
-class Diff(msgspec.Struct, frozen=True):
-    """The changed files. ``Comparison`` explains the first members.
+class DiffResponse(msgspec.Struct, frozen=True):
+    """Lists the changed files for the page. ``Comparison`` explains the first fields.
 
-    ``version`` goes into the requests for lines. ``reviews`` can be chosen as ``since``; the first is the usual one.
+    ``version`` goes into the requests for lines. ``reviews`` can be chosen as ``since``; the first is the usual choice.
     """
 
-    work: Work
+    work: ShownWorkKind
     commit: str
     since: str | None
     notices: tuple[str, ...]
     version: str
-    files: list[ListedFile]
-    reviews: list[Review]
+    files: list[ChangedFileJson]
+    reviews: list[EarlierReview]
     comments: list[EarlierComment]
     limits: CommentLimits = CommentLimits()
 
 
-class _Listing(NamedTuple):
-    comparison: Comparison
+class _DiffListing(NamedTuple):
+    comparison: WorkComparison
     files: list[ChangedFile]
 
     @property
@@ -94,93 +100,107 @@ class _Listing(NamedTuple):
         return f"{self.comparison.old}..{self.comparison.head}"
 
 
-LISTINGS = web.AppKey("diff listings", dict[str, _Listing])
-"""The latest lists of files by version, oldest first. Making one may mean asking the remote."""
+LISTING_CACHE_APP_KEY = web.AppKey("diff listings", dict[str, _DiffListing])
+"""Looks up the cache of recent file lists by version, oldest first. Building a list may need a request to the
+remote.
+"""
 
 
 @routes.get("/local/diff")
-async def diff(request: web.Request) -> web.Response:
-    """The list of files. If the task has no work yet, ``{"nothing": SENTENCE}``."""
-    page, work = request.app[PAGE], await _work(request)
+async def get_diff(request: web.Request) -> web.Response:
+    """Respond with the list of changed files, or with ``{"nothing": SENTENCE}`` if the task has no work yet."""
+    page, work = request.app[PAGE_APP_KEY], await _load_requested_work(request)
     try:
-        listing = await _list(request, work)
-    except NothingToShow as why:
+        listing = await _build_and_cache_listing(request, work)
+    except NoWorkToShow as why:
         if request.query.get("commit") or request.query.get("since"):
             raise PageError(HTTPStatus.NOT_FOUND, f"There is nothing to show: {why}.") from None
-        return json_response({"nothing": f"Task {why}." if work else as_sentence(str(why))})
-    comparison, files = listing.comparison, [listed(each) for each in listing.files]
-    plain = Diff(
+        return json_response({"nothing": f"Task {why}." if work else format_as_sentence(str(why))})
+    comparison, files = listing.comparison, [build_file_json(each) for each in listing.files]
+    plain = DiffResponse(
         comparison.work, comparison.commit, comparison.since, comparison.notices, listing.version, files, [], []
     )
     if work is None:
         return json_response(plain)
-    with isolated(page.home, comparison.commit) as git:
-        comments = await placed(git, work, comparison, listing.files)
+    with open_isolated_repository(page.home, comparison.commit) as git:
+        comments = await place_past_comments(git, work, comparison, listing.files)
     user = page.board.client.principal
     names = await page.board.names() if work.task.past_verdicts else {}
-    names = {principal: "you" if principal == user else legible(name) for principal, name in names.items()}
+    names = {principal: "you" if principal == user else replace_unprintable(name) for principal, name in names.items()}
     reviews = [
-        Review(each.commit, names.get(each.by, each.by[-SHORT:]), each.given_ms)
-        for each in earlier_reviews(work.task, comparison.commit, user)
+        EarlierReview(each.commit, names.get(each.by, each.by[-SHORT_COMMIT_DIGITS:]), each.given_ms)
+        for each in list_earlier_reviews(work.task, comparison.commit, user)
     ]
-    earlier = [_earlier(each, names.get(each.verdict.by, each.verdict.by[-SHORT:])) for each in comments]
+    earlier = [
+        _build_earlier_comment(each, names.get(each.verdict.by, each.verdict.by[-SHORT_COMMIT_DIGITS:]))
+        for each in comments
+    ]
     return json_response(msgspec.structs.replace(plain, reviews=reviews, comments=earlier))
 
 
 @routes.get("/local/diff/lines")
-async def lines(request: web.Request) -> web.Response:
-    """The rows of some files of a list."""
-    version = parameter(request, "version")
-    listing = request.app[LISTINGS].get(version)
+async def get_diff_lines(request: web.Request) -> web.Response:
+    """Respond with the diff rows of the requested files of a list."""
+    version = require_query_parameter(request, "version")
+    listing = request.app[LISTING_CACHE_APP_KEY].get(version)
     if listing is None:
         try:
-            listing = await _list(request, await _work(request))
-        except NothingToShow:
+            listing = await _build_and_cache_listing(request, await _load_requested_work(request))
+        except NoWorkToShow:
             listing = None
     if listing is None or listing.version != version:
         raise PageError(HTTPStatus.CONFLICT, "The work has changed since this list was made. Load the page again.")
     by_position = {str(position): each for position, each in enumerate(listing.files) if each.has_lines}
-    asked = parameter(request, "files").split(",")
+    asked = require_query_parameter(request, "files").split(",")
     files = [by_position[each] for each in asked if each in by_position]
-    if len(files) != len(asked) or sum(each.size for each in files) > BYTES_MAX:
-        raise PageError(HTTPStatus.BAD_REQUEST, f"Ask for files that have lines, and for {BYTES_MAX:,} bytes at most.")
-    with isolated(request.app[PAGE].home, listing.comparison.commit) as git:
-        job = Job(await sources(git, files), colours=request.query.get("colours") == "1")
-    if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _LINES_MAX for each in job.files):
-        raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, Fold.TOO_LARGE)
-    return web.Response(body=await render(job), content_type="application/json")
+    if len(files) != len(asked) or sum(each.size for each in files) > PAGE_FILE_BYTES_MAX:
+        raise PageError(
+            HTTPStatus.BAD_REQUEST, f"Ask for files that have lines, and for {PAGE_FILE_BYTES_MAX:,} bytes at most."
+        )
+    with open_isolated_repository(request.app[PAGE_APP_KEY].home, listing.comparison.commit) as git:
+        job = RenderJob(await load_file_diffs(git, files), colours=request.query.get("colours") == "1")
+    if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _FILE_LINES_MAX for each in job.files):
+        raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, FoldReason.TOO_LARGE)
+    return web.Response(body=await render_diff_json(job), content_type="application/json")
 
 
-async def _work(request: web.Request) -> TaskWork | None:
+async def _load_requested_work(request: web.Request) -> TaskCommitReader | None:
     if "task" not in request.query:
         return None
-    page, name = request.app[PAGE], parameter(request, "task")
-    board = (await page.snapshot()).board
+    page, name = request.app[PAGE_APP_KEY], require_query_parameter(request, "task")
+    board = (await page.read_snapshot()).board
     if name not in board.tasks:
-        raise PageError(HTTPStatus.NOT_FOUND, f"There is no task {legible(name[:200])}.")
-    return TaskWork(page.home, board.rules, name, board.tasks[name])
+        raise PageError(HTTPStatus.NOT_FOUND, f"There is no task {replace_unprintable(name[:200])}.")
+    return TaskCommitReader(page.home, board.rules, name, board.tasks[name])
 
 
-async def _list(request: web.Request, work: TaskWork | None) -> _Listing:
-    page = request.app[PAGE]
+async def _build_and_cache_listing(request: web.Request, work: TaskCommitReader | None) -> _DiffListing:
+    page = request.app[PAGE_APP_KEY]
     if work is None:
-        comparison = await compare_with_merged_work(page.home, (await page.snapshot()).board.rules)
+        comparison = await compare_with_merged_work(page.home, (await page.read_snapshot()).board.rules)
     else:
-        comparison = await work.compare(request.query.get("commit"), request.query.get("since"))
-    with isolated(page.home, comparison.commit) as git:
-        listing = _Listing(comparison, await changed_files(git, comparison))
-    kept = request.app[LISTINGS]
-    kept.pop(listing.version, None)
-    kept[listing.version] = listing
-    if len(kept) > _KEPT:
-        del kept[next(iter(kept))]
+        comparison = await work.build_comparison(request.query.get("commit"), request.query.get("since"))
+    with open_isolated_repository(page.home, comparison.commit) as git:
+        listing = _DiffListing(comparison, await read_changed_files(git, comparison))
+    listings = request.app[LISTING_CACHE_APP_KEY]
+    listings.pop(listing.version, None)
+    listings[listing.version] = listing
+    if len(listings) > _CACHED_LISTINGS_MAX:
+        del listings[next(iter(listings))]
     return listing
 
 
-def _earlier(place: Placed, by: str) -> EarlierComment:
+def _build_earlier_comment(place: PlacedComment, by: str) -> EarlierComment:
     comment = place.comment
     is_outdated = bool(comment.line) and (not place.line or (place.removed and not comment.removed))
-    texts = legible(comment.text), legible(comment.quote)
+    texts = replace_unprintable(comment.text), replace_unprintable(comment.quote)
     return EarlierComment(
-        place.file, legible(comment.file), place.line, place.removed, is_outdated, *texts, by, place.verdict.given_ms
+        place.file,
+        replace_unprintable(comment.file),
+        place.line,
+        place.removed,
+        is_outdated,
+        *texts,
+        by,
+        place.verdict.given_ms,
     )

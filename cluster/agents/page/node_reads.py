@@ -12,96 +12,108 @@ from http import HTTPStatus
 
 from aiohttp import ClientResponse, web
 
-from cluster.agents.page.context import PAGE, Page
+from cluster.agents.page.context import PAGE_APP_KEY, PageContext
 from cluster.agents.page.responses import PageError
-from cluster.runtime.together import until_one_ends
-from swoosh.client.transport import Lost, NotSent, Upstream, told_apart
+from cluster.runtime.together import run_until_first_ends
+from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, translate_aiohttp_errors
 
 routes = web.RouteTableDef()
 
-READS = ("council/tasks", "members", "next-steps", "projects", "rejections", "state", "tasks", "wal", "windows")
-SILENCE_SECONDS = 35.0
-"""How long a node may send nothing. Its streams have a heartbeat, and a read of a past state can be slow."""
-AGENTS_EVENT = b"event: agents\ndata: {}\n\n"
-AGENTS_EVENT_SECONDS = 0.2
-"""The least time between two events about local agents."""
-_PASSED_HEADERS = ("Accept", "Cache-Control", "Last-Event-ID")
-_NODE_IS_AWAY = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
+FORWARDED_ROUTES = (
+    "council/tasks",
+    "members",
+    "next-steps",
+    "projects",
+    "rejections",
+    "state",
+    "tasks",
+    "wal",
+    "windows",
+)
+NODE_IDLE_TIMEOUT_SECONDS = 35.0
+"""Limits how long a node may send nothing. Its streams have a heartbeat, and a read of a past state can be slow."""
+AGENTS_CHANGED_EVENT = b"event: agents\ndata: {}\n\n"
+AGENTS_EVENT_INTERVAL_SECONDS = 0.2
+"""Events about local agents are at least this far apart."""
+_FORWARDED_HEADERS = ("Accept", "Cache-Control", "Last-Event-ID")
+_NODE_UNAVAILABLE_STATUSES = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 
 
-class Nodes:
-    """The nodes of the cluster. The one that answered last is asked first, and a silent one last."""
+class NodeProxy:
+    """Forwards reads to the cluster's nodes. The node that last responded is tried first, and a silent one last."""
 
     def __init__(self, endpoints: Sequence[str], token: str | None) -> None:
-        self._endpoints, self._token, self._upstream = list(endpoints), token, Upstream()
+        self._endpoints, self._token, self._upstream = list(endpoints), token, ProxyUpstream()
 
     @asynccontextmanager
-    async def answer(self, request: web.Request) -> AsyncIterator[ClientResponse]:
-        """The answer of the first node that can serve the request. If none can, the answer of the last one.
+    async def forward_request(self, request: web.Request) -> AsyncIterator[ClientResponse]:
+        """Yield the response of the first node that can serve the request, or that of the last node if none can.
 
         Raises:
-            NotSent, Lost: there is no answer, or it broke off.
+            RequestNotSent, ResponseLost: there is no response, or it broke off.
         """
         *others, last = self._endpoints
         for endpoint in others:
-            with suppress(NotSent, Lost):
-                answer = await self._ask(endpoint, request)
-                if answer.status not in _NODE_IS_AWAY:
+            with suppress(RequestNotSent, ResponseLost):
+                answer = await self._send_to_node(endpoint, request)
+                if answer.status not in _NODE_UNAVAILABLE_STATUSES:
                     break
                 answer.close()
         else:
-            endpoint, answer = last, await self._ask(last, request)
+            endpoint, answer = last, await self._send_to_node(last, request)
         self._endpoints.sort(key=lambda each: each != endpoint)
         async with answer:
-            with told_apart(endpoint):
+            with translate_aiohttp_errors(endpoint):
                 yield answer
 
     async def close(self) -> None:
-        """Release the connections."""
+        """Close the connections to the nodes."""
         await self._upstream.close()
 
-    async def _ask(self, endpoint: str, request: web.Request) -> ClientResponse:
-        headers = [(name, request.headers[name]) for name in _PASSED_HEADERS if name in request.headers]
+    async def _send_to_node(self, endpoint: str, request: web.Request) -> ClientResponse:
+        headers = [(name, request.headers[name]) for name in _FORWARDED_HEADERS if name in request.headers]
         if self._token:
             headers.append(("Authorization", f"Bearer {self._token}"))
         try:
-            return await self._upstream.open("GET", f"{endpoint}{request.rel_url}", headers, b"", idle=SILENCE_SECONDS)
+            return await self._upstream.open(
+                "GET", f"{endpoint}{request.rel_url}", headers, b"", idle=NODE_IDLE_TIMEOUT_SECONDS
+            )
         except asyncio.CancelledError:  # the browser gives up long before SILENCE_SECONDS
             self._endpoints.sort(key=lambda each: each == endpoint)
             raise
 
 
-NODES = web.AppKey("nodes", Nodes)
+NODE_PROXY_APP_KEY = web.AppKey("nodes", NodeProxy)
 
 
-@routes.get(f"/{{route:{'|'.join(READS)}}}", allow_head=False)
+@routes.get(f"/{{route:{'|'.join(FORWARDED_ROUTES)}}}", allow_head=False)
 async def get_from_node(request: web.Request) -> web.Response:
-    """What a node answers."""
-    async with request.app[NODES].answer(request) as answer:
-        return await _copy_of(answer)
+    """Forward the request to a node, and return its response."""
+    async with request.app[NODE_PROXY_APP_KEY].forward_request(request) as answer:
+        return await _copy_node_response(answer)
 
 
 @routes.get("/watch", allow_head=False)
-async def watch(request: web.Request) -> web.StreamResponse:
-    """A node's stream of events, with an event ``agents`` whenever a local agent does something else.
+async def stream_events(request: web.Request) -> web.StreamResponse:
+    """Relay a node's event stream, and add an ``agents`` event whenever a local agent's status changes.
 
     Both are in one stream because a browser opens only six connections to a server, for all its tabs together.
     """
     response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
     try:
-        async with request.app[NODES].answer(request) as answer:
+        async with request.app[NODE_PROXY_APP_KEY].forward_request(request) as answer:
             if answer.status != HTTPStatus.OK:
-                return await _copy_of(answer)
+                return await _copy_node_response(answer)
             await response.prepare(request)
-            agents = [_tell_of_agents(request.app[PAGE], response)] if PAGE in request.app else []
-            await until_one_ends(_pass_events(answer, response), *agents)
-    except Lost:
+            agents = [_stream_agent_events(request.app[PAGE_APP_KEY], response)] if PAGE_APP_KEY in request.app else []
+            await run_until_first_ends(_relay_node_events(answer, response), *agents)
+    except ResponseLost:
         if not response.prepared:  # otherwise the stream just ends, and the page connects again
             raise
     return response
 
 
-async def _copy_of(answer: ClientResponse) -> web.Response:
+async def _copy_node_response(answer: ClientResponse) -> web.Response:
     if answer.status == HTTPStatus.UNAUTHORIZED:  # the page would take that for a fault of its own token
         raise PageError(
             HTTPStatus.BAD_GATEWAY,
@@ -110,8 +122,8 @@ async def _copy_of(answer: ClientResponse) -> web.Response:
     return web.Response(body=await answer.read(), status=answer.status, content_type="application/json")
 
 
-async def _pass_events(answer: ClientResponse, response: web.StreamResponse) -> None:
-    """Write only whole events, so that one about agents never lands inside another."""
+async def _relay_node_events(answer: ClientResponse, response: web.StreamResponse) -> None:
+    """Relay the node's events. Write only whole events, so that one about agents never ends up inside another."""
     rest = b""
     async for chunk in answer.content.iter_any():
         events, end, rest = (rest + chunk).rpartition(b"\n\n")
@@ -119,9 +131,9 @@ async def _pass_events(answer: ClientResponse, response: web.StreamResponse) -> 
             await response.write(events + end)
 
 
-async def _tell_of_agents(page: Page, response: web.StreamResponse) -> None:
+async def _stream_agent_events(page: PageContext, response: web.StreamResponse) -> None:
     changed = page.agents_changed
     while await changed.wait():
         changed = page.agents_changed
-        await response.write(AGENTS_EVENT)
-        await page.clock.sleep(AGENTS_EVENT_SECONDS)
+        await response.write(AGENTS_CHANGED_EVENT)
+        await page.clock.sleep(AGENTS_EVENT_INTERVAL_SECONDS)

@@ -1,4 +1,4 @@
-"""``POST /local/proposal``: the view of a proposal that the user is editing. It changes nothing.
+"""Serves ``POST /local/proposal``, which returns the view of a proposal that the user is editing. It changes nothing.
 
 The browser keeps the edits until they are accepted. So validation, layout and Markdown stay in one place, here.
 """
@@ -13,43 +13,43 @@ from typing import Annotated
 import msgspec
 from aiohttp import web
 
-from cluster.agents.page.context import PAGE
+from cluster.agents.page.context import PAGE_APP_KEY
 from cluster.agents.page.responses import PageError, json_response
-from cluster.agents.policy.views.goal import Draft, proposal_view
-from cluster.agents.policy.views.slices import in_slices
+from cluster.agents.policy.views.goal import ProposedTaskDraft, build_proposal_view
+from cluster.agents.policy.views.slices import run_in_slices
 from swoosh import limits
-from swoosh.client.tasks import Seen
-from swoosh.errors import UNREADABLE
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import ProposedTask
-from swoosh.task_ids import name_of
+from swoosh.task_ids import slugify
 
 routes = web.RouteTableDef()
-_ID_CHARS = 48
+_GENERATED_ID_CHARS_MAX = 48
 
 
-class Edited(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The body of the request. A task without an id gets one from its title."""
+class EditedProposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds the edited tasks that the request's body contains. A task without an id gets one from its title."""
 
-    tasks: Annotated[tuple[Draft, ...], msgspec.Meta(max_length=2 * limits.PROPOSED_TASKS_MAX)]
+    tasks: Annotated[tuple[ProposedTaskDraft, ...], msgspec.Meta(max_length=2 * limits.PROPOSED_TASKS_MAX)]
 
 
 @routes.post("/local/proposal")
 async def post_proposal(request: web.Request) -> web.Response:
-    """The tasks as they would be added, with their graph and their faults."""
-    page = request.app[PAGE]
+    """Respond with the tasks as they would be added, with their dependency graph and their validation errors."""
+    page = request.app[PAGE_APP_KEY]
     try:
-        edited = msgspec.json.decode(await request.read(), type=Edited)
-    except UNREADABLE as error:
+        edited = msgspec.json.decode(await request.read(), type=EditedProposal)
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
-    board = (await page.snapshot()).board
-    tasks = list(_with_ids([each.proposed for each in edited.tasks], board))
-    return json_response(await in_slices(proposal_view(tasks, board), page.clock.sleep))
+    board = (await page.read_snapshot()).board
+    tasks = list(_assign_missing_ids([each.proposed_task for each in edited.tasks], board))
+    return json_response(await run_in_slices(build_proposal_view(tasks, board), page.clock.sleep))
 
 
-def _with_ids(tasks: Sequence[ProposedTask], board: Seen) -> Iterator[ProposedTask]:
+def _assign_missing_ids(tasks: Sequence[ProposedTask], board: BoardSnapshot) -> Iterator[ProposedTask]:
     taken = {task.id for task in tasks}
     for task in tasks:
-        stem = name_of(task.title)[:_ID_CHARS].rstrip("-")
+        stem = slugify(task.title)[:_GENERATED_ID_CHARS_MAX].rstrip("-")
         names = chain([stem], (f"{stem}-{number}" for number in count(2)))
         name = task.id or next(each for each in names if each not in taken and each not in board.tasks)
         taken.add(name)

@@ -1,4 +1,4 @@
-"""``GET /local/receipt``: the receipt of a merged task, verified as `swoosh audit` verifies it."""
+"""Serves ``GET /local/receipt``, which returns a merged task's receipt, verified as `swoosh audit` verifies it."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from aiohttp import web
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home, read_trusted_keys
-from cluster.agents.page.context import PAGE
-from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
-from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.responses import PageError, format_as_sentence, json_response, require_query_parameter
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.audit import AuditRequirements, AuditResult, audit_history
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.text import describe_merge
@@ -23,44 +23,44 @@ routes = web.RouteTableDef()
 
 
 class ReceiptStatus(StrEnum):
-    """What the audit of a merge has found."""
+    """Says whether a merge's receipt passed the audit, failed it, or is missing."""
 
     VERIFIED = "verified"
     FAILED = "failed"
     MISSING = "missing"
 
 
-class Fact(msgspec.Struct, frozen=True):
-    """One row of a receipt, such as who approved the work."""
+class ReceiptRow(msgspec.Struct, frozen=True):
+    """Holds one row of a receipt, such as who approved the work."""
 
     label: str
     text: str
 
 
 class ReceiptView(msgspec.Struct, frozen=True):
-    """The result for the merge ``commit``. ``command`` verifies the same in a terminal."""
+    """Holds the audit result for the merge ``commit``. ``command`` repeats the verification in a terminal."""
 
     status: ReceiptStatus
     summary: str
     commit: str
-    facts: tuple[Fact, ...] = ()
+    facts: tuple[ReceiptRow, ...] = ()
     faults: tuple[str, ...] = ()
     command: str | None = None
 
 
 @routes.get("/local/receipt")
 async def get_receipt(request: web.Request) -> web.Response:
-    """The receipt of the task that the parameter ``task`` names."""
-    page, name = request.app[PAGE], parameter(request, "task")
-    rules, tasks = (await page.snapshot()).board
+    """Respond with the verified receipt of the task that the query parameter ``task`` names."""
+    page, name = request.app[PAGE_APP_KEY], require_query_parameter(request, "task")
+    rules, tasks = (await page.read_snapshot()).board
     if name not in tasks or not tasks[name].merged:
-        raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {one_line(name)}, and so no receipt.")
+        raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {to_one_line(name)}, and so no receipt.")
     commit, branches = tasks[name].merged, Branches(page.home.git_folder, page.home.remote)
     if not await branches.fetch_if_missing(commit):
         return json_response(ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit))
-    found, revision = await _audit_batch(page.home, branches, commit, rules.target)
-    merge = _merge_at(found, commit)
-    faults = tuple(as_sentence(one_line(each.reason)) for each in found.faults if each.commit == commit)
+    audit, revision = await _audit_batch(page.home, branches, commit, rules.target)
+    merge = _find_audited_merge(audit, commit)
+    faults = tuple(format_as_sentence(to_one_line(each.reason)) for each in audit.faults if each.commit == commit)
     is_ours = merge and (merge.project, merge.task, merge.submission) == (page.board.project, name, tasks[name].commit)
     if not faults and not is_ours:
         summary = "The merge commit has no receipt for this work. A forge, a person or an older version merged it."
@@ -68,12 +68,17 @@ async def get_receipt(request: web.Request) -> web.Response:
     status, summary = ReceiptStatus.VERIFIED, "The receipt is signed by trusted keys, and fits the merge commit."
     if faults:
         status, summary = ReceiptStatus.FAILED, "The receipt fails the audit."
-    facts = tuple(Fact(label.capitalize(), text) for label, text in describe_merge(merge).items()) if merge else ()
+    facts = (
+        tuple(ReceiptRow(label.capitalize(), text) for label, text in describe_merge(merge).items()) if merge else ()
+    )
     return json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
 
 
 async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[AuditResult, str]:
-    """Audit a merge and the rest of its batch, whose last commit has the checked tree. Also returns that range."""
+    """Audit a merge and the rest of its batch, whose last commit has the checked tree.
+
+    Return the result and the audited revision range.
+    """
     trust = parse_trust(await read_trusted_keys(home))
     has_parent = await branches.has_commit(f"{commit}~1")
 
@@ -81,10 +86,10 @@ async def _audit_batch(home: Home, branches: Branches, commit: str, target: str)
         history = await read_history(home.top, [f"{commit}~1..{end}" if has_parent else end])
         return audit_history(
             history, trust, AuditRequirements()
-        ), f"{commit[:SHORT]}~1..{end[:SHORT]}" if has_parent else end[:SHORT]
+        ), f"{commit[:SHORT_COMMIT_DIGITS]}~1..{end[:SHORT_COMMIT_DIGITS]}" if has_parent else end[:SHORT_COMMIT_DIGITS]
 
     alone = await until(commit)
-    merge = _merge_at(alone[0], commit)
+    merge = _find_audited_merge(alone[0], commit)
     if merge is None or merge.checked_at or not (tip := await branches.tip(target)):
         return alone
     later = await branches.git("rev-list", "--first-parent", "--ancestry-path", "--reverse", f"{commit}..{tip}", "--")
@@ -92,5 +97,5 @@ async def _audit_batch(home: Home, branches: Branches, commit: str, target: str)
     return await until(rest[-1]) if rest else alone
 
 
-def _merge_at(found: AuditResult, commit: str) -> AuditedMerge | None:
+def _find_audited_merge(found: AuditResult, commit: str) -> AuditedMerge | None:
     return next((each for each in found.merges if each.commit == commit), None)

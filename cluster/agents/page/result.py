@@ -1,4 +1,6 @@
-"""``GET /local/result``: the work that the user has not taken yet. ``POST /local/actions/revert`` undoes a task."""
+"""Serves ``GET /local/result``, which lists the work that the user has not taken yet, and ``POST
+/local/actions/revert``, which undoes a task.
+"""
 
 from __future__ import annotations
 
@@ -8,29 +10,32 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.page.context import PAGE, Page
-from cluster.agents.page.responses import PageError, as_sentence, json_response
-from cluster.agents.policy.status.result import Outstanding, result_of
+from cluster.agents.page.context import PAGE_APP_KEY, PageContext
+from cluster.agents.page.responses import PageError, format_as_sentence, json_response
+from cluster.agents.policy.status.result import OutstandingWork, summarize_untaken_work
 from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_outstanding_work, read_user_tip
-from swoosh.client.tasks import Snapshot
-from swoosh.errors import UNREADABLE
+from swoosh.client.tasks import FullBoardSnapshot
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import TaskState
 
 routes = web.RouteTableDef()
 
 
-class OutstandingCache:
-    """Git's last answer. Every open tab asks often, but the answer changes only with the user's branch or a merge."""
+class OutstandingWorkCache:
+    """Caches the work that the user has not taken yet.
+
+    Every open tab asks for it often, but it changes only with the user's branch or a merge.
+    """
 
     def __init__(self) -> None:
-        self._last: dict[object, Outstanding] = {}
+        self._last: dict[object, OutstandingWork] = {}
 
-    async def get(self, page: Page, snapshot: Snapshot) -> Outstanding | None:
-        """None if git cannot tell now."""
+    async def get(self, page: PageContext, snapshot: FullBoardSnapshot) -> OutstandingWork | None:
+        """Return the work that the user has not taken yet, or None if git cannot be read now."""
         board, queue = snapshot.board, snapshot.queue
         try:
-            key = await read_user_tip(page.home, board.rules), queue.commit, board.count_in(TaskState.MERGED)
+            key = await read_user_tip(page.home, board.rules), queue.commit, board.count_in_states(TaskState.MERGED)
             if key not in self._last:
                 self._last = {key: await read_outstanding_work(page.home, board, queue)}
         except (RepositoryError, OSError):
@@ -38,11 +43,14 @@ class OutstandingCache:
         return self._last[key]
 
 
-CACHE = web.AppKey("outstanding work", OutstandingCache)
+OUTSTANDING_CACHE_APP_KEY = web.AppKey("outstanding work", OutstandingWorkCache)
 
 
-class _Revert(msgspec.Struct, frozen=True):
-    """The body of the request. A repeated revert goes on from what the board says, so it needs no idempotency key."""
+class _RevertRequest(msgspec.Struct, frozen=True):
+    """Holds the body of a revert request.
+
+    A repeated revert continues from the board's state, so it needs no idempotency key.
+    """
 
     task: str
     reason: str = ""
@@ -50,22 +58,24 @@ class _Revert(msgspec.Struct, frozen=True):
 
 @routes.get("/local/result")
 async def get_result(request: web.Request) -> web.Response:
-    """A ``Result``."""
-    page = request.app[PAGE]
-    snapshot = await page.snapshot()
-    return json_response(result_of(snapshot.board, await request.app[CACHE].get(page, snapshot)))
+    """Respond with the view of the merged work that the user has not taken yet."""
+    page = request.app[PAGE_APP_KEY]
+    snapshot = await page.read_snapshot()
+    return json_response(
+        summarize_untaken_work(snapshot.board, await request.app[OUTSTANDING_CACHE_APP_KEY].get(page, snapshot))
+    )
 
 
 @routes.post("/local/actions/revert")
 async def post_revert(request: web.Request) -> web.Response:
     """Put the revert of a merged task into the merge queue. Unlike the other actions, it needs the repository."""
-    page, warnings = request.app[PAGE], list[str]()
+    page, warnings = request.app[PAGE_APP_KEY], list[str]()
     try:
-        sent = msgspec.json.decode(await request.read(), type=_Revert)
-    except UNREADABLE as error:
+        sent = msgspec.json.decode(await request.read(), type=_RevertRequest)
+    except DECODE_OR_DEPTH_ERRORS as error:
         raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
     try:
         reverted = await revert_task(page.home, page.board, page.clock, sent.task, sent.reason, warnings.append)
     except ValueError as error:
-        raise PageError(HTTPStatus.CONFLICT, as_sentence(str(error))) from None
+        raise PageError(HTTPStatus.CONFLICT, format_as_sentence(str(error))) from None
     return json_response({"message": reverted.message, "task": reverted.task, "warnings": warnings})

@@ -1,7 +1,8 @@
-"""``GET /local/transcript``: a part of the transcript of an attempt, or of a ``reviewer``'s review of it.
+"""Serves ``GET /local/transcript``, which returns a part of the transcript of an attempt, or of a ``reviewer``'s review
+of it.
 
-Without a position it answers with the end. ``before`` and ``after`` ask for the part beside a position in the file of
-that ``version``. With ``wait``, the answer is held until there is something new, but only briefly: a browser has six
+Without a position it returns the end. ``before`` and ``after`` ask for the part next to a position in the file of that
+``version``. With ``wait``, the response is delayed until there is something new, but only briefly: a browser has six
 connections to a server, for all its tabs.
 """
 
@@ -14,35 +15,38 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
-from cluster.agents.page.context import PAGE, Page
-from cluster.agents.page.responses import PageError, json_response, parameter
-from cluster.agents.policy.views.markdown import Node, markdown_tree
-from cluster.agents.policy.views.slices import in_slices
+from cluster.agents.page.context import PAGE_APP_KEY, PageContext
+from cluster.agents.page.responses import PageError, json_response, require_query_parameter
+from cluster.agents.policy.views.markdown import MarkdownNode, parse_markdown_tree
+from cluster.agents.policy.views.slices import run_in_slices
 from cluster.agents.transcripts import files, reader
-from cluster.agents.transcripts.entries import Entry, Kind
-from cluster.agents.transcripts.missing import why_missing
+from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
+from cluster.agents.transcripts.missing import explain_missing_transcript
 
 routes = web.RouteTableDef()
 
 WAIT_SECONDS, LOOK_SECONDS = 1.0, 0.05
-_MARKDOWN = (Kind.MESSAGE, Kind.PERSON)
+_MARKDOWN_ENTRY_KINDS = (TranscriptEntryKind.MESSAGE, TranscriptEntryKind.PERSON)
 
 
-class Shown(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An entry that begins at the position ``at``. It replaces an earlier one there, which it has continued."""
+class PositionedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Holds a transcript entry that begins at the position ``at``.
 
-    at: int
-    entry: Entry
-    markdown: list[Node | str] | None = None
-
-
-class Part(msgspec.Struct, frozen=True):
-    """The entries from ``start`` to ``end`` of a file with ``size`` bytes.
-
-    If ``version`` is not the one that was asked for, they are the file's end. ``missing`` says why there is no file.
+    It replaces an earlier entry at that position, which it continues.
     """
 
-    entries: list[Shown] = []
+    at: int
+    entry: TranscriptEntry
+    markdown: list[MarkdownNode | str] | None = None
+
+
+class TranscriptSlice(msgspec.Struct, frozen=True):
+    """Holds the entries from ``start`` to ``end`` of a transcript file with ``size`` bytes.
+
+    If ``version`` is not the requested one, they are the file's last entries. ``missing`` says why there is no file.
+    """
+
+    entries: list[PositionedEntry] = []
     start: int = 0
     end: int = 0
     size: int = 0
@@ -52,25 +56,31 @@ class Part(msgspec.Struct, frozen=True):
 
 @routes.get("/local/transcript")
 async def get_transcript(request: web.Request) -> web.Response:
-    """The part that the query asks for."""
-    page, task, reviewer = request.app[PAGE], parameter(request, "task"), request.query.get("reviewer") or None
-    attempt, before, after = (_number(request, name) for name in ("attempt", "before", "after"))
+    """Respond with the requested part of a transcript."""
+    page, task, reviewer = (
+        request.app[PAGE_APP_KEY],
+        require_query_parameter(request, "task"),
+        request.query.get("reviewer") or None,
+    )
+    attempt, before, after = (_parse_integer_parameter(request, name) for name in ("attempt", "before", "after"))
     if attempt is None:
         raise PageError(HTTPStatus.BAD_REQUEST, "The request lacks the parameter attempt.")
-    if not files.is_valid(name := files.name_of(task, attempt, reviewer)):
+    if not files.is_valid_transcript_name(name := files.build_transcript_name(task, attempt, reviewer)):
         raise PageError(HTTPStatus.BAD_REQUEST, "No task or reviewer can have this name.")
     if request.query.get("project", page.board.project) != page.board.project:
-        return json_response(Part(missing="The transcripts of this project are in its own repository."))
-    output, version = files.path_of(page.logs, name), request.query.get("version")
+        return json_response(TranscriptSlice(missing="The transcripts of this project are in its own repository."))
+    output, version = files.get_raw_output_path(page.transcripts_folder, name), request.query.get("version")
     due = page.clock.monotonic() + (WAIT_SECONDS if "wait" in request.query else 0)
-    while (part := await _read(page, output, version, before, after)) is None or not part.entries:
+    while (part := await _read_transcript_slice(page, output, version, before, after)) is None or not part.entries:
         if page.clock.monotonic() >= due:
             break
         await page.clock.sleep(LOOK_SECONDS)
-    return json_response(part or Part(missing=await _why_missing(page, task, attempt, reviewer)))
+    return json_response(
+        part or TranscriptSlice(missing=await _explain_missing_transcript(page, task, attempt, reviewer))
+    )
 
 
-def _number(request: web.Request, name: str) -> int | None:
+def _parse_integer_parameter(request: web.Request, name: str) -> int | None:
     if (text := request.query.get(name)) is None:
         return None
     if not re.fullmatch(r"[0-9]{1,15}", text):
@@ -78,27 +88,36 @@ def _number(request: web.Request, name: str) -> int | None:
     return int(text)
 
 
-async def _read(page: Page, output: Path, version: str | None, before: int | None, after: int | None) -> Part | None:
-    with reader.opened(output) as transcript:
+async def _read_transcript_slice(
+    page: PageContext, output: Path, version: str | None, before: int | None, after: int | None
+) -> TranscriptSlice | None:
+    with reader.open_transcript(output) as transcript:
         if transcript is None:
             return None
         if version != transcript.version:
             before = after = None
         if after is None:
-            lines = transcript.before(transcript.size if before is None else min(before, transcript.size))
+            lines = transcript.read_part_before(transcript.size if before is None else min(before, transcript.size))
         else:
-            lines = transcript.with_first_pieces(transcript.after(after))
-    shown = [Shown(start, entry, await _markdown(page, entry)) for start, _, entry in reader.joined(lines)]
+            lines = transcript.prepend_earlier_pieces(transcript.read_part_after(after))
+    shown = [
+        PositionedEntry(start, entry, await _parse_entry_markdown(page, entry))
+        for start, _, entry in reader.join_message_pieces(lines)
+    ]
     start, end = (lines[0].start, lines[-1].end) if lines else (after or 0, after or 0)
-    return Part(shown, start, end, transcript.size, transcript.version)
+    return TranscriptSlice(shown, start, end, transcript.size, transcript.version)
 
 
-async def _markdown(page: Page, entry: Entry) -> list[Node | str] | None:
-    return await in_slices(markdown_tree(entry.text), page.clock.sleep) if entry.kind in _MARKDOWN else None
+async def _parse_entry_markdown(page: PageContext, entry: TranscriptEntry) -> list[MarkdownNode | str] | None:
+    return (
+        await run_in_slices(parse_markdown_tree(entry.text), page.clock.sleep)
+        if entry.kind in _MARKDOWN_ENTRY_KINDS
+        else None
+    )
 
 
-async def _why_missing(page: Page, name: str, attempt: int, reviewer: str | None) -> str:
-    task = (await page.snapshot()).board.tasks.get(name)
+async def _explain_missing_transcript(page: PageContext, name: str, attempt: int, reviewer: str | None) -> str:
+    task = (await page.read_snapshot()).board.tasks.get(name)
     if task is None:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no task {name}.")
-    return why_missing(page.home, task, attempt, reviewer)
+    return explain_missing_transcript(page.home, task, attempt, reviewer)

@@ -1,4 +1,4 @@
-"""``GET /view/…``: the same views that a node serves, and with them the agents of this process."""
+"""Serves ``GET /view/…``: the same views that a node serves, with the agents of this process added."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from http import HTTPStatus
 
 from aiohttp import web
 
-from cluster.agents.page.context import PAGE
-from cluster.agents.page.responses import PageError, as_sentence, json_response
-from cluster.agents.policy.views.routes import VIEWS, Session, UnknownTask, view_for
-from cluster.agents.policy.views.slices import in_slices
+from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.responses import PageError, format_as_sentence, json_response
+from cluster.agents.policy.views.routes import VIEW_NAMES, PageSession, UnknownTask, select_view_builder
+from cluster.agents.policy.views.slices import run_in_slices
 from swoosh.client import Board, Rejected
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
@@ -19,25 +19,27 @@ routes = web.RouteTableDef()
 
 @routes.get("/view/session")
 async def get_session(request: web.Request) -> web.Response:
-    """Tells the page that it can act, for which project, and in whose name."""
-    page = request.app[PAGE]
-    user = (await page.names()).get(page.board.client.principal)
-    return json_response(Session(can_act=True, project=page.board.project, user=user, can_judge=True))
+    """Tell the page that it can perform actions, for which project, and in whose name."""
+    page = request.app[PAGE_APP_KEY]
+    user = (await page.read_key_names()).get(page.board.client.principal)
+    return json_response(PageSession(can_act=True, project=page.board.project, user=user, can_judge=True))
 
 
-@routes.get(f"/view/{{name:{'|'.join(VIEWS)}}}")
+@routes.get(f"/view/{{name:{'|'.join(VIEW_NAMES)}}}")
 async def get_view(request: web.Request) -> web.Response:
-    """A view of the repository's project, or of another one of its cluster."""
-    page = request.app[PAGE]
+    """Respond with a view of the repository's project, or of another project in its cluster."""
+    page = request.app[PAGE_APP_KEY]
     project = request.query.get("project") or page.board.project
     try:
-        make_view = view_for(request.match_info["name"], request.query)
-        source = await page.source(None if project == page.board.project else Board(page.board.client, project))
-        return json_response(await in_slices(make_view(source), page.clock.sleep))
+        make_view = select_view_builder(request.match_info["name"], request.query)
+        source = await page.build_view_source(
+            None if project == page.board.project else Board(page.board.client, project)
+        )
+        return json_response(await run_in_slices(make_view(source), page.clock.sleep))
     except Malformed as error:
         raise PageError(HTTPStatus.BAD_REQUEST, str(error)) from None
     except UnknownTask as error:
-        raise PageError(HTTPStatus.NOT_FOUND, as_sentence(str(error))) from None
+        raise PageError(HTTPStatus.NOT_FOUND, format_as_sentence(str(error))) from None
     except Rejected as error:
         if error.code != Code.UNKNOWN_PROJECT:
             raise

@@ -1,36 +1,38 @@
-"""Takes the steps of a sync. `swoosh up` and `swoosh task add` share it."""
+"""Sends the steps of a plan sync to the board. `swoosh up` and `swoosh task add` share this module."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from cluster.agents.compatibility.plans import add_tasks
+from cluster.agents.compatibility.plans import add_tasks_with_fallback
 from cluster.agents.policy.plans.model import Plan
-from cluster.agents.policy.plans.sync import Change, Sync, only_add
-from cluster.agents.policy.plans.sync_steps import Step, StepKind
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind, decide_add_only_sync
+from cluster.agents.policy.plans.sync_steps import PlanSyncStep, SyncStepKind
+from cluster.agents.policy.refusals import explain_unaccepted_step
 from swoosh.client import Accepted, Board, Refused, Unknown
 
 
-async def take(board: Board, steps: Iterable[Step]) -> Refused | Unknown | None:
-    """Take the steps in their order. Returns the outcome of the first that is not accepted, which ends it."""
+async def apply_sync_steps(board: Board, steps: Iterable[PlanSyncStep]) -> Refused | Unknown | None:
+    """Send the steps in order. Stop at the first step that is not accepted, and return its outcome."""
     for kind, tasks in steps:
-        outcome = await (board.add if kind is StepKind.ADD else board.revise)(tasks)
+        outcome = await (board.add if kind is SyncStepKind.ADD else board.revise)(tasks)
         if not isinstance(outcome, Accepted):
             return outcome
     return None
 
 
-async def add_items(board: Board, plans: Sequence[Plan]) -> Sync:
-    """Add the open items that the board lacks, as tasks that follow no file. Returns what was done.
+async def add_missing_plan_items(board: Board, plans: Sequence[Plan]) -> PlanSyncDecision:
+    """Add the open items that the board lacks, as tasks that are not synced with a file.
+
+    Return the sync that was applied.
 
     Raises:
-        ValueError: the plans are not valid, or the cluster has not taken a step.
+        ValueError: The plans are not valid, or the cluster has not accepted a step.
     """
     known = (await board.read()).tasks
-    sync = only_add(plans, known)
-    if failure := await add_tasks(board, sync):
-        added = len((await board.read()).tasks.keys() & sync.changes[Change.ADDED])
+    sync = decide_add_only_sync(plans, known)
+    if failure := await add_tasks_with_fallback(board, sync):
+        added = len((await board.read()).tasks.keys() & sync.changes[SyncChangeKind.ADDED])
         rest = f". {added:,} tasks were added; the same command adds the others" if added else ""
-        raise ValueError(why_not(failure) + rest)
+        raise ValueError(explain_unaccepted_step(failure) + rest)
     return sync

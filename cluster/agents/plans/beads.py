@@ -8,81 +8,93 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from cluster.agents.plans.ordering import Draft, ordered_plan
-from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
-from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanFormat, PlanItem
-from swoosh.task_ids import task_id
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
+from cluster.agents.plans.records import PlanRecord, check_unique_item_ids, join_paragraphs, report_unread_fields
+from cluster.agents.policy.plans.model import ItemState, Plan, PlanFormat, PlanItem, PlanNote
+from swoosh.task_ids import derive_task_id
 
-_NO_WORK = ("message", "event", "gate", "agent", "role", "rig")
-_LINKS = (
+_NON_TASK_ISSUE_TYPES = ("message", "event", "gate", "agent", "role", "rig")
+_LINK_DEPENDENCY_TYPES = (
     "related relates-to discovered-from replies-to duplicates supersedes authored-by assigned-to approved-by attests "
     "tracks until caused-by validates delegated-from"
 )
-_IGNORED = (
+_IGNORED_FIELDS = (
     "assignee owner estimated_minutes close_reason closed_by_session content_hash source_repo source_system metadata "
     "compaction_level compacted_at_commit original_size original_type delete_reason dependency_count dependent_count "
     "comment_count"
 )
 
 
-def is_issue(value: object) -> bool:
-    """Whether a JSON value is a line of beads."""
-    return isinstance(value, Record) and ("_type" in value.fields or {"id", "title"} <= value.fields.keys())
+def is_beads_issue(value: object) -> bool:
+    """Return whether a JSON value is a line of a beads file."""
+    return isinstance(value, PlanRecord) and ("_type" in value.fields or {"id", "title"} <= value.fields.keys())
 
 
-def read_beads(lines: Sequence[Record], name: str) -> Plan:
-    """An epic comes after its children. Lines that are no issues, such as memories, are skipped."""
-    issues, notes = [line for line in lines if line.text("_type") in ("", "issue")], list[Note]()
-    titles = {task_id(issue.required("id")): " ".join(issue.text("title").split()) for issue in issues}
-    drafts = [_draft(issue, titles, notes) for issue in issues]
-    check_distinct([draft.item for draft in drafts])
+def read_beads(lines: Sequence[PlanRecord], name: str) -> Plan:
+    """Read beads issues as a plan in which an epic comes after its children.
+
+    Skip lines that are not issues, such as memories.
+    """
+    issues, notes = [line for line in lines if line.read_text_field("_type") in ("", "issue")], list[PlanNote]()
+    titles = {
+        derive_task_id(issue.require_text_field("id")): " ".join(issue.read_text_field("title").split())
+        for issue in issues
+    }
+    drafts = [_draft_item_from_issue(issue, titles, notes) for issue in issues]
+    check_unique_item_ids([draft.item for draft in drafts])
     are_open = (issue for issue, draft in zip(issues, drafts, strict=True) if draft.item.is_open)
-    return ordered_plan(name, PlanFormat.BEADS, drafts, notes + unread_fields(are_open, _IGNORED))
+    return build_ordered_plan(name, PlanFormat.BEADS, drafts, notes + report_unread_fields(are_open, _IGNORED_FIELDS))
 
 
-def _draft(issue: Record, titles: Mapping[str, str], notes: list[Note]) -> Draft:
-    item_id, kind = task_id(issue.required("id")), issue.text("issue_type")
-    state, reasons = issue.state(item_id, notes), _reasons_to_wait(issue)
+def _draft_item_from_issue(issue: PlanRecord, titles: Mapping[str, str], notes: list[PlanNote]) -> PlanItemDraft:
+    item_id, kind = derive_task_id(issue.require_text_field("id")), issue.read_text_field("issue_type")
+    state, reasons = issue.read_item_state(item_id, notes), _list_deferral_reasons(issue)
     after, links, parent = list[str](), list[str](), None
-    for dependency in issue.records("dependencies"):
-        other, relation = dependency.required("depends_on_id"), dependency.text("type") or "blocks"
+    for dependency in issue.read_child_records("dependencies"):
+        other, relation = dependency.require_text_field("depends_on_id"), dependency.read_text_field("type") or "blocks"
         if relation == "parent-child":
-            parent = task_id(other)
+            parent = derive_task_id(other)
         elif relation == "conditional-blocks":
-            reasons.append(f"it is only to be done if {task_id(other)} fails")
+            reasons.append(f"it is only to be done if {derive_task_id(other)} fails")
         elif relation not in ("blocks", "waits-for"):
             links.append(f"{relation} {other}")
-            if relation not in _LINKS.split() and state is ItemState.OPEN:
-                notes.append(issue.note(f"the dependency {relation[:50]!r} is not known, and is read as a mere link"))
+            if relation not in _LINK_DEPENDENCY_TYPES.split() and state is ItemState.OPEN:
+                notes.append(
+                    issue.build_note(f"the dependency {relation[:50]!r} is not known, and is read as a mere link")
+                )
         elif other.startswith("external:"):
             reasons.append(f"it waits for {other[:80]!r} in another project")
         else:
-            after.append(task_id(other))
+            after.append(derive_task_id(other))
     if reasons and state is ItemState.OPEN:
         state = ItemState.DEFERRED
-        notes.append(issue.note(f"{item_id} is left out, because {reasons[0]}"))
-    comments = [f"- {text}" for comment in issue.records("comments") if (text := comment.text("text"))]
-    text = joined(
+        notes.append(issue.build_note(f"{item_id} is left out, because {reasons[0]}"))
+    comments = [
+        f"- {text}" for comment in issue.read_child_records("comments") if (text := comment.read_text_field("text"))
+    ]
+    text = join_paragraphs(
         f"This is part of: {titles[parent]}" if parent and parent in titles else "",
-        issue.text("description"),
-        *issue.sections(design="Design", acceptance_criteria="Acceptance criteria", notes="Notes"),
+        issue.read_text_field("description"),
+        *issue.format_sections(design="Design", acceptance_criteria="Acceptance criteria", notes="Notes"),
         "\n".join(["## Comments\n", *comments]) if comments else "",
         f"Type: {kind}" if kind not in ("", "task") else "",
-        issue.tags(),
-        f"Links: {', '.join(named)}" if (named := links + issue.texts("external_ref") + issue.texts("spec_id")) else "",
+        issue.format_tags_line(),
+        f"Links: {', '.join(named)}"
+        if (named := links + issue.read_text_list("external_ref") + issue.read_text_list("spec_id"))
+        else "",
     )
-    priority = issue.priority(notes)
+    priority = issue.read_priority(notes)
     item = PlanItem(
         item_id, titles[item_id], text, tuple(after), priority, state=state, file=issue.file, line=issue.line,
-        acceptance=issue.command(),
+        acceptance=issue.read_acceptance_command(),
     )  # fmt: skip
-    return Draft(item, parent)
+    return PlanItemDraft(item, parent)
 
 
-def _reasons_to_wait(issue: Record) -> list[str]:
-    """Why beads does not offer an open issue as work, apart from its dependencies."""
-    kind = issue.text("issue_type")
-    reasons = [f"an issue of the type {kind} is not a task"] if kind in _NO_WORK else []
+def _list_deferral_reasons(issue: PlanRecord) -> list[str]:
+    """List the reasons, other than dependencies, for which beads does not offer an open issue as work."""
+    kind = issue.read_text_field("issue_type")
+    reasons = [f"an issue of the type {kind} is not a task"] if kind in _NON_TASK_ISSUE_TYPES else []
     return reasons + [
-        f"it has {name}" for name in ("defer_until", "pinned", "is_template", "ephemeral") if issue.value(name)
+        f"it has {name}" for name in ("defer_until", "pinned", "is_template", "ephemeral") if issue.read_value(name)
     ]

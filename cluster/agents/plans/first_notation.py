@@ -1,7 +1,7 @@
-"""The rules by which the first releases named the items of every Markdown file. They must not change.
+"""Keeps the rules by which the first releases named the items of every Markdown file. These rules must not change.
 
-Boards have tasks with these names, and the workers of a council must get the same plan from a Design Brief whatever
-their release. A mark counts only at the end of a line, and a title is the whole first paragraph.
+Boards have tasks with these names, and the workers of a council must get the same plan from a Design Brief regardless
+of their release. A mark counts only at the end of a line, and a title is the whole first paragraph.
 """
 
 from __future__ import annotations
@@ -10,26 +10,30 @@ import re
 
 from cluster.agents.plans.markdown import Checkbox
 
-_NAME = r"[^\s,{}]+"
-_MARK = re.compile(
-    rf"(?<=\S)\s*\{{#(?P<name>[^\s{{}}]+)(?:\s+after={_NAME}(?:\s*,[\s,]*{_NAME})*[\s,]*)?\}}$", re.MULTILINE
+_ITEM_NAME_PATTERN = r"[^\s,{}]+"
+_MARK_PATTERN = re.compile(
+    rf"(?<=\S)\s*\{{#(?P<name>[^\s{{}}]+)(?:\s+after={_ITEM_NAME_PATTERN}(?:\s*,[\s,]*{_ITEM_NAME_PATTERN})*[\s,]*)?\}}$",
+    re.MULTILINE,
 )
-_LIKE_A_MARK = re.compile(r"(?<=\S)\s*\{#(?:[^{}`]*\}|[^\s{}`]+)$", re.MULTILINE)
-_TICKED = re.compile(r"\A\[[xX]\]\s+")
+_MALFORMED_MARK_PATTERN = re.compile(r"(?<=\S)\s*\{#(?:[^{}`]*\}|[^\s{}`]+)$", re.MULTILINE)
+_TICKED_BOX_PREFIX = re.compile(r"\A\[[xX]\]\s+")
 
 
-def is_open(box: Checkbox) -> bool:
+def is_checkbox_open(box: Checkbox) -> bool:
     return box.symbol in " \t" and not box.starred
 
 
-def name_and_title(box: Checkbox) -> tuple[str, str]:
-    paragraph = _TICKED.sub("", box.paragraph)
-    mark = _MARK.search(paragraph)
-    lines = [line.strip() for line in _MARK.sub("", paragraph, count=1).split("\n")]
+def parse_name_and_title(box: Checkbox) -> tuple[str, str]:
+    paragraph = _TICKED_BOX_PREFIX.sub("", box.paragraph)
+    mark = _MARK_PATTERN.search(paragraph)
+    lines = [line.strip() for line in _MARK_PATTERN.sub("", paragraph, count=1).split("\n")]
     return mark["name"] if mark else lines[0], " ".join(lines)
 
 
-def broken_mark(box: Checkbox) -> str | None:
-    """What looks like a mark at the end of a line, but cannot be read or is a second one."""
-    found = _LIKE_A_MARK.search(_MARK.sub(".", box.paragraph, count=1))
+def find_broken_mark(box: Checkbox) -> str | None:
+    """Return text at the end of a line that looks like a mark, but is malformed or is a second mark.
+
+    Return None if there is none.
+    """
+    found = _MALFORMED_MARK_PATTERN.search(_MARK_PATTERN.sub(".", box.paragraph, count=1))
     return found[0].strip() if found else None

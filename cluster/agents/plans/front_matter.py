@@ -10,51 +10,59 @@ from typing import Any
 
 import yaml
 
-from cluster.agents.plans.records import Record
+from cluster.agents.plans.records import PlanRecord
 from cluster.agents.policy.plans.model import PlanError
 
-_OPENING = re.compile(r"\s*+---[ \t]*\n(?=(?:[ \t]*(?:#.*)?\n)*[ \t]*+[\w\"' -]+:)")
-_CLOSING = re.compile(r"^(?:---|\.\.\.)[ \t]*$", re.MULTILINE)
-_PEOPLE = re.compile(r"^(?:assignee|reporter):.*(?:\n[ \t]*- .*)*", re.MULTILINE)
-"""Backlog.md accepts ``assignee: @ada``, which is no YAML."""
-_CHARS_MAX = 10_000
-"""libyaml ends the process if lists are nested some ten times as deep."""
+_OPENING_DELIMITER = re.compile(r"\s*+---[ \t]*\n(?=(?:[ \t]*(?:#.*)?\n)*[ \t]*+[\w\"' -]+:)")
+_CLOSING_DELIMITER = re.compile(r"^(?:---|\.\.\.)[ \t]*$", re.MULTILINE)
+_ASSIGNEE_OR_REPORTER_FIELD = re.compile(r"^(?:assignee|reporter):.*(?:\n[ \t]*- .*)*", re.MULTILINE)
+"""These fields are removed before parsing, because Backlog.md accepts ``assignee: @ada``, which is not valid YAML."""
+_FRONT_MATTER_CHARS_MAX = 10_000
+"""This limits the nesting of lists. libyaml crashes the process if they are nested about ten times as deep as this
+allows.
+"""
 
 
-def keys_of(text: str) -> set[str]:
-    """The keys of a text's front matter, also if that is no valid YAML or has no end."""
-    opening = _OPENING.match(text)
+def find_front_matter_keys(text: str) -> set[str]:
+    """Return the keys of a text's front matter, even if it is not valid YAML or is not closed."""
+    opening = _OPENING_DELIMITER.match(text)
     if opening is None:
         return set()
-    header = _CLOSING.split(text[opening.end() :], maxsplit=1)[0]
+    header = _CLOSING_DELIMITER.split(text[opening.end() :], maxsplit=1)[0]
     return {key.lower() for key in re.findall(r"^[ \t]*[\"']?(\w+)[\"']?[ \t]*:", header, re.MULTILINE)}
 
 
-def split_front_matter(text: str, file: str) -> tuple[Record, str]:
-    """The fields of the front matter, none if there is none, and the text after it.
+def split_front_matter(text: str, file: str) -> tuple[PlanRecord, str]:
+    """Return the fields of the front matter and the text after it. The fields are empty if there is no front matter.
 
     Raises:
-        PlanError: it has no end, is too long, is no valid YAML, or has a key twice.
+        PlanError: The front matter is not closed, is too long, is not valid YAML, or has a duplicate key.
     """
-    opening = _OPENING.match(text)
+    opening = _OPENING_DELIMITER.match(text)
     if opening is None:
-        return Record({}, file, 1), text
-    line, closing = opening[0].count("\n"), _CLOSING.search(text, opening.end())
+        return PlanRecord({}, file, 1), text
+    line, closing = opening[0].count("\n"), _CLOSING_DELIMITER.search(text, opening.end())
     if closing is None:
         raise PlanError(file, line, "the front matter has no end; close it with a line of ---")
-    header = _PEOPLE.sub(lambda found: "\n" * found[0].count("\n"), text[opening.end() : closing.start()])
-    if len(header) > _CHARS_MAX:
-        raise PlanError(file, line, f"the front matter has more than {_CHARS_MAX:,} characters; move its text below it")
+    header = _ASSIGNEE_OR_REPORTER_FIELD.sub(
+        lambda found: "\n" * found[0].count("\n"), text[opening.end() : closing.start()]
+    )
+    if len(header) > _FRONT_MATTER_CHARS_MAX:
+        raise PlanError(
+            file, line, f"the front matter has more than {_FRONT_MATTER_CHARS_MAX:,} characters; move its text below it"
+        )
     fields: dict[str, Any] = {}
-    for key, value in _pairs(header, file, line + 1):
+    for key, value in _parse_yaml_pairs(header, file, line + 1):
         name = str(key.value).lower().replace("-", "_") if isinstance(key, yaml.ScalarNode) else "?"
         if name in fields:
             raise PlanError(file, line + 1 + key.start_mark.line, f"the field {name[:40]!r} is there twice; remove one")
-        fields[name] = [*map(_scalar, value.value)] if isinstance(value, yaml.SequenceNode) else _scalar(value)
-    return Record(fields, file, line), text[closing.end() :]
+        fields[name] = (
+            [*map(_unwrap_scalar, value.value)] if isinstance(value, yaml.SequenceNode) else _unwrap_scalar(value)
+        )
+    return PlanRecord(fields, file, line), text[closing.end() :]
 
 
-def _pairs(header: str, file: str, line: int) -> list[tuple[yaml.Node, yaml.Node]]:
+def _parse_yaml_pairs(header: str, file: str, line: int) -> list[tuple[yaml.Node, yaml.Node]]:
     try:
         top = yaml.compose(header, yaml.CBaseLoader)
     except yaml.MarkedYAMLError as error:
@@ -66,8 +74,11 @@ def _pairs(header: str, file: str, line: int) -> list[tuple[yaml.Node, yaml.Node
     return top.value if isinstance(top, yaml.MappingNode) else []
 
 
-def _scalar(node: yaml.Node) -> object:
-    """The text of a node, or None for YAML's null. Other nodes stay as they are, and a record refuses them as text."""
+def _unwrap_scalar(node: yaml.Node) -> object:
+    """Return the text of a scalar node, or None for YAML's null.
+
+    Return other nodes unchanged; a record refuses to read them as text.
+    """
     if not isinstance(node, yaml.ScalarNode):
         return node
     return None if not node.style and node.value in ("", "~", "null") else node.value

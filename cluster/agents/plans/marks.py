@@ -6,19 +6,19 @@ import json
 import re
 from typing import NamedTuple
 
-from cluster.agents.plans.markdown import CODE
+from cluster.agents.plans.markdown import CODE_SPAN_PATTERN
 from cluster.agents.policy.plans.model import PlanItem
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.text import to_short_line
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 
-PRIORITIES = {
+PRIORITY_BY_SPELLING = {
     **{spelling: number for number in range(PRIORITY_LOWEST + 1) for spelling in (f"{number}", f"p{number}")},
     **dict.fromkeys(("critical", "urgent", "highest"), 0),
     **{"high": 1, "medium": 2, "normal": 2, "low": 3, "lowest": 4},
 }
-"""How people and other tools write priorities."""
-_KEYS = {
+"""This maps the spellings that people and other tools use to priority numbers."""
+_CANONICAL_MARK_KEYS = {
     "after": "after",
     "priority": "priority",
     "label": "label",
@@ -27,21 +27,29 @@ _KEYS = {
     "files": "files",
     "acceptance": "acceptance",
 }
-_KEY = rf"(?i:{'|'.join(_KEYS)})\s*="
-_QUOTED = r'"(?:[^"\\\n]|\\.)*"'
-_VALUE = rf"(?>{_QUOTED}|[^\s,{{}}]+)"
-_SETTING = re.compile(rf"(?P<key>{_KEY})\s*(?P<values>{_VALUE}(?>(?:\s*,[\s,]*+(?!{_KEY}){_VALUE})*))[\s,]*+")
-_SETTINGS = re.sub(r"\?P<\w+>", "?:", _SETTING.pattern)
-_MARK = rf"\{{(?:#(?P<name>[^\s{{}}]++)\s*+|(?={_KEY}))(?P<settings>(?:{_SETTINGS})*)\}}"
-_LIKE_A_MARK = rf"\{{(?:\s*+#|{_KEY})(?:[^{{}}`]*+\}}|[^\s{{}}`]*+)"
-_BRACES = re.compile(rf"{CODE}|(?<!\\)(?:(?P<mark>{_MARK})|(?P<broken>{_LIKE_A_MARK}))")
-_LAST_MARK = re.compile(rf"(?<!\\){_MARK}(?=[ \t]*+$)", re.MULTILINE)
-_PLAIN_VALUE = re.compile(r"[\w./*@+:-]+")
-_EXAMPLE = "{#name after=first,second priority=1 label=web files=src/app.py}"
+_KEY_PATTERN = rf"(?i:{'|'.join(_CANONICAL_MARK_KEYS)})\s*="
+_QUOTED_VALUE_PATTERN = r'"(?:[^"\\\n]|\\.)*"'
+_VALUE_PATTERN = rf"(?>{_QUOTED_VALUE_PATTERN}|[^\s,{{}}]+)"
+_SETTING_PATTERN = re.compile(
+    rf"(?P<key>{_KEY_PATTERN})\s*(?P<values>{_VALUE_PATTERN}(?>(?:\s*,[\s,]*+(?!{_KEY_PATTERN}){_VALUE_PATTERN})*))[\s,]*+"
+)
+_NON_CAPTURING_SETTING_PATTERN = re.sub(r"\?P<\w+>", "?:", _SETTING_PATTERN.pattern)
+_MARK_PATTERN = (
+    rf"\{{(?:#(?P<name>[^\s{{}}]++)\s*+|(?={_KEY_PATTERN}))(?P<settings>(?:{_NON_CAPTURING_SETTING_PATTERN})*)\}}"
+)
+_MALFORMED_MARK_PATTERN = rf"\{{(?:\s*+#|{_KEY_PATTERN})(?:[^{{}}`]*+\}}|[^\s{{}}`]*+)"
+_CODE_OR_MARK_PATTERN = re.compile(
+    rf"{CODE_SPAN_PATTERN}|(?<!\\)(?:(?P<mark>{_MARK_PATTERN})|(?P<broken>{_MALFORMED_MARK_PATTERN}))"
+)
+_LINE_END_MARK_PATTERN = re.compile(rf"(?<!\\){_MARK_PATTERN}(?=[ \t]*+$)", re.MULTILINE)
+_UNQUOTED_VALUE_PATTERN = re.compile(r"[\w./*@+:-]+")
+_EXAMPLE_MARK = "{#name after=first,second priority=1 label=web files=src/app.py}"
 
 
-class Mark(NamedTuple):
-    """What a mark says. ``name`` and ``priority`` are None if it leaves them out."""
+class ItemMark(NamedTuple):
+    """Holds the settings of an item's ``{#name ...}`` mark. ``name`` and ``priority`` are None if the mark omits
+    them.
+    """
 
     name: str | None = None
     after: tuple[str, ...] = ()
@@ -51,50 +59,55 @@ class Mark(NamedTuple):
     acceptance: str = ""
 
 
-def split_mark(paragraph: str) -> tuple[str, Mark, list[str]]:
-    """A paragraph without its mark, the mark, and sentences on what looks like a mark but stays in the text.
+def extract_item_mark(paragraph: str) -> tuple[str, ItemMark, list[str]]:
+    """Return the paragraph without its mark, the parsed mark, and warnings about text that looks like a mark but stays
+    in the paragraph.
 
     The mark is the first one that ends a line, or else the first one outside of code.
 
     Raises:
-        ValueError: a line ends with a mark that cannot be read, or with a second one.
+        ValueError: A line ends with a malformed mark, or with a second mark.
     """
     if "{" not in paragraph:
-        return paragraph, Mark(), []
-    found = _LAST_MARK.search(paragraph) or next((each for each in _BRACES.finditer(paragraph) if each["mark"]), None)
-    mark = _mark(found["name"], found["settings"]) if found else Mark()
+        return paragraph, ItemMark(), []
+    found = _LINE_END_MARK_PATTERN.search(paragraph) or next(
+        (each for each in _CODE_OR_MARK_PATTERN.finditer(paragraph) if each["mark"]), None
+    )
+    mark = _parse_mark(found["name"], found["settings"]) if found else ItemMark()
     if found:
         before, after = paragraph[: found.start()].rstrip(" \t"), paragraph[found.end() :]
         paragraph = f"{before}{' ' if after[:1].isalnum() else ''}{after}".strip() or paragraph
-    doubts = []
-    for other in _BRACES.finditer(paragraph):
+    warnings = []
+    for other in _CODE_OR_MARK_PATTERN.finditer(paragraph):
         if other["code"] or other[0] == paragraph:
             continue
-        shown = short_line(other[0], 80)
-        advice = f"write one mark, such as {_EXAMPLE}, or put text that is no mark into `backticks`"
+        shown = to_short_line(other[0], 80)
+        advice = f"write one mark, such as {_EXAMPLE_MARK}, or put text that is no mark into `backticks`"
         if re.match(r"\{#\S", other[0]) and paragraph[other.end() : other.end() + 1] in ("", "\n"):
             raise ValueError(f"the mark {shown} cannot be read; {advice}")
-        doubts.append(f"{shown} is read as text; {advice}")
-    return paragraph, mark, doubts
+        warnings.append(f"{shown} is read as text; {advice}")
+    return paragraph, mark, warnings
 
 
-def _mark(name: str | None, settings: str) -> Mark:
-    values: dict[str, list[str]] = {key: [] for key in _KEYS.values()}
-    for setting in _SETTING.finditer(settings):
-        key = _KEYS[setting["key"].rstrip("=").strip().lower()]
-        values[key] += map(_unquoted, re.findall(_VALUE, setting["values"]))
+def _parse_mark(name: str | None, settings: str) -> ItemMark:
+    values: dict[str, list[str]] = {key: [] for key in _CANONICAL_MARK_KEYS.values()}
+    for setting in _SETTING_PATTERN.finditer(settings):
+        key = _CANONICAL_MARK_KEYS[setting["key"].rstrip("=").strip().lower()]
+        values[key] += map(_unquote_value, re.findall(_VALUE_PATTERN, setting["values"]))
     priority = ",".join(values["priority"])
-    if priority and priority.lower() not in PRIORITIES:
+    if priority and priority.lower() not in PRIORITY_BY_SPELLING:
         raise ValueError(f"the priority {priority[:20]!r} cannot be read; write 0 (most urgent) to {PRIORITY_LOWEST}")
     after, labels, files = (tuple(dict.fromkeys(filter(None, values[key]))) for key in ("after", "label", "files"))
     if len(values["acceptance"]) > 1:
         raise ValueError('an item has one acceptance command; write it in quotes, as in acceptance="make a && make b"')
     command = "".join(values["acceptance"]).strip()
-    return Mark(name, tuple(map(task_id, after)), PRIORITIES.get(priority.lower()), labels, files, command)
+    return ItemMark(
+        name, tuple(map(derive_task_id, after)), PRIORITY_BY_SPELLING.get(priority.lower()), labels, files, command
+    )
 
 
-def _unquoted(value: str) -> str:
-    if not re.fullmatch(_QUOTED, value):
+def _unquote_value(value: str) -> str:
+    if not re.fullmatch(_QUOTED_VALUE_PATTERN, value):
         return value
     try:
         return str(json.loads(value)).encode(errors="replace").decode()
@@ -102,17 +115,19 @@ def _unquoted(value: str) -> str:
         return value[1:-1]
 
 
-def write_mark(item: PlanItem) -> str:
-    """The mark that gives an item its id, dependencies, priority, labels, files and acceptance command."""
+def format_item_mark(item: PlanItem) -> str:
+    """Format the mark that gives an item its id, dependencies, priority, labels, files and acceptance command."""
     priority = () if item.priority == PRIORITY_NORMAL else (str(item.priority),)
     settings = {"after": item.after, "priority": priority, "label": item.labels, "files": item.files}
     settings["acceptance"] = (item.acceptance,) if item.acceptance else ()
-    words = [f"{key}={','.join(map(_quoted, values))}" for key, values in settings.items() if values]
+    words = [f"{key}={','.join(map(_quote_value, values))}" for key, values in settings.items() if values]
     return f"{{{' '.join([f'#{item.id}', *words])}}}"
 
 
-def _quoted(value: str) -> str:
-    """A value in JSON's quotes if it needs any, with escapes for what would begin a comment, code or a mark."""
-    if _PLAIN_VALUE.fullmatch(value):
+def _quote_value(value: str) -> str:
+    """Quote a value as a JSON string if necessary, and escape characters that would begin a comment, a code span or
+    a mark.
+    """
+    if _UNQUOTED_VALUE_PATTERN.fullmatch(value):
         return value
     return re.sub(r"[<`{\xa0]", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(value, ensure_ascii=False))

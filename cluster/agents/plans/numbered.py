@@ -1,6 +1,9 @@
-"""What Spec Kit's and Kiro's lists share: each feature has its own, and each numbers its items from the start.
+"""Provides the helpers that Spec Kit's and Kiro's task lists share.
 
-So an id begins with the name of the feature. That depends on the file's path alone, and no other plan can change it.
+Each feature has its own list, and each list restarts its numbering.
+
+So an id begins with the name of the feature. That name depends only on the file's path, and no other plan can change
+it.
 """
 
 from __future__ import annotations
@@ -12,35 +15,43 @@ from pathlib import PurePosixPath
 from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox
-from cluster.agents.plans.notation import STATES, Parsed
-from cluster.agents.policy.plans.model import ItemState, Note, PlanItem
+from cluster.agents.plans.notation import CHECKBOX_STATES, ParsedCheckboxItem
+from cluster.agents.policy.plans.model import ItemState, PlanItem, PlanNote
 from swoosh import limits
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 
-_EXTENSIONS = (
+_SOURCE_FILE_EXTENSIONS = (
     "c|cc|cfg|cpp|cs|css|dart|ex|exs|go|gradle|h|hpp|html|ini|java|js|json|jsx|kt|lock|lua|md|mjs|mod|php|prisma|proto"
     "|py|rb|rs|scala|scss|sh|sql|svelte|swift|tf|toml|ts|tsx|txt|vue|xml|yaml|yml|zig"
 )
-_PART = r"[\w.@+\[\]-]"
-_PATH = re.compile(rf"(?:{_PART}+/)+(?:{_PART}*\.[A-Za-z]\w*|Dockerfile|Makefile)?|{_PART}+\.(?:{_EXTENSIONS})")
-_NO_HINT = re.compile(
+_PATH_CHARACTER_PATTERN = r"[\w.@+\[\]-]"
+_FILE_PATH_PATTERN = re.compile(
+    rf"(?:{_PATH_CHARACTER_PATTERN}+/)+(?:{_PATH_CHARACTER_PATTERN}*\.[A-Za-z]\w*|Dockerfile|Makefile)?|{_PATH_CHARACTER_PATTERN}+\.(?:{_SOURCE_FILE_EXTENSIONS})"
+)
+_EXCLUDED_FILE_HINT_PATTERN = re.compile(
     r"(?:.*/)?(?:spec|plan|tasks|research|data-model|quickstart|design|requirements)\.md"  # what a task reads
     r"|[A-Z][A-Za-z0-9]*\.js"  # Node.js
     r"|\.\./.*"
 )
 
 
-def feature_of(name: str) -> str | None:
-    """The folder of a ``tasks.md``, or the name of any other file. None for the ``tasks.md`` at the top."""
+def derive_feature_name(name: str) -> str | None:
+    """Return the folder name of a ``tasks.md``, or the stem of any other file.
+
+    Return None for a top-level ``tasks.md``.
+    """
     path = PurePosixPath(name)
     feature = path.parent.name if path.stem.lower() == "tasks" else path.stem
-    return task_id(feature) if feature else None
+    return derive_task_id(feature) if feature else None
 
 
-def numbered_item(parsed: Parsed, name: str, title: str, *paragraphs: str) -> PlanItem:
-    """An item with this name unless its mark has one, more text, and the paths in its own words as file hints."""
+def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *paragraphs: str) -> PlanItem:
+    """Build an item whose id comes from ``name``, unless its mark names it.
+
+    Append ``paragraphs`` to its text, and use the paths that it mentions as file hints.
+    """
     item = parsed.item
-    item_id = item.id if parsed.is_named else task_id(name)
+    item_id = item.id if parsed.is_named else derive_task_id(name)
     former_id = item.former_id or item.id
     own_text = re.sub(r"\AThis is part of: .*", "", item.text)
     return replace(
@@ -48,37 +59,44 @@ def numbered_item(parsed: Parsed, name: str, title: str, *paragraphs: str) -> Pl
         id=item_id,
         title=title or item.title,
         text="\n\n".join(filter(None, [item.text, *paragraphs])),
-        files=item.files or tuple(dict.fromkeys(_paths(f"{title}\n{own_text}")))[: limits.FILE_HINTS_MAX],
+        files=item.files or tuple(dict.fromkeys(_find_file_paths(f"{title}\n{own_text}")))[: limits.FILE_HINTS_MAX],
         former_id=None if former_id == item_id else former_id,
     )
 
 
-def is_step(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[Note]) -> bool:
-    """Whether a checkbox without a number is only text of the task that it is nested in. A mark makes it a task."""
-    task = enclosing_task(box, tasks)
+def is_step_within_task(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[PlanNote]) -> bool:
+    """Return whether an unnumbered checkbox is only part of the text of its enclosing task.
+
+    A mark makes it a task of its own.
+    """
+    task = find_enclosing_task(box, tasks)
     if task is None or "{#" in box.paragraph:
         return False
-    if box.symbol == " " and STATES.get(task.symbol) is ItemState.DONE:
-        notes.append(Note(file, box.line, "this step is left out, because its task is ticked off"))
+    if box.symbol == " " and CHECKBOX_STATES.get(task.symbol) is ItemState.DONE:
+        notes.append(PlanNote(file, box.line, "this step is left out, because its task is ticked off"))
     return True
 
 
-def parts_of(box: Checkbox, tasks: Collection[Checkbox]) -> Iterator[Checkbox]:
-    """The outermost of the checkboxes in this one that are tasks. The others are steps in its text."""
+def find_direct_subtasks(box: Checkbox, tasks: Collection[Checkbox]) -> Iterator[Checkbox]:
+    """Yield the outermost nested checkboxes that are tasks. The other checkboxes are steps in this item's text."""
     for child in box.children:
-        yield from [child] if child in tasks else parts_of(child, tasks)
+        yield from [child] if child in tasks else find_direct_subtasks(child, tasks)
 
 
-def enclosing_task(box: Checkbox, tasks: Collection[Checkbox]) -> Checkbox | None:
-    """The innermost of these tasks that a checkbox is nested in."""
+def find_enclosing_task(box: Checkbox, tasks: Collection[Checkbox]) -> Checkbox | None:
+    """Return the innermost of these tasks in which the checkbox is nested, or None."""
     parent = box.parent
     while parent and parent not in tasks:
         parent = parent.parent
     return parent
 
 
-def _paths(text: str) -> Iterator[str]:
+def _find_file_paths(text: str) -> Iterator[str]:
     for word in re.split(r"[\s`'\"(),;*]+", text):
         path = word.rstrip(".:!?").removeprefix("./")
-        if len(path) <= limits.ADDRESS_CHARS_MAX and _PATH.fullmatch(path) and not _NO_HINT.fullmatch(path):
+        if (
+            len(path) <= limits.ADDRESS_CHARS_MAX
+            and _FILE_PATH_PATTERN.fullmatch(path)
+            and not _EXCLUDED_FILE_HINT_PATTERN.fullmatch(path)
+        ):
             yield path

@@ -1,7 +1,8 @@
 """Turns the order that a plan implies into dependencies.
 
-A parent comes after its parts, its parts wait for what it waits for, and a reader may say that an item follows others.
-Dependencies that the plan states win over all of that: an implied order never makes a circle.
+A parent comes after its subtasks, the subtasks inherit the parent's dependencies, and a format's reader may say that an
+item follows others. Dependencies that the plan states explicitly take precedence, so an implied order never creates a
+cycle.
 """
 
 from __future__ import annotations
@@ -12,24 +13,25 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.plans.model import ItemGroup, ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.plans.model import ItemGroup, ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from cluster.agents.policy.text import format_name_list
 from swoosh import limits
 
 _ANCESTORS_MAX = 50
-_AFTER_PARTS = "The parts of this task are tasks of their own, and come first. Do what they have left open."
-_FAILING_TESTS = re.compile(
+_SUBTASKS_FIRST_TEXT = "The parts of this task are tasks of their own, and come first. Do what they have left open."
+_WRITES_FAILING_TESTS_PATTERN = re.compile(
     r"\[RED\]|(?i:\b(?:write|add|create) (?:an? |the )?failing (?:[\w-]+ ){0,3}tests?\b"
     r"|\btests?\b.{0,200}\b(?:must|should) fail (?:first|initially|before implement))"
 )
-_WITH_ITS_CODE = re.compile(r"\b(?:and|then) (?:fix|implement|make (?:it|them) pass)\b", re.IGNORECASE)
+_ALSO_IMPLEMENTS_PATTERN = re.compile(r"\b(?:and|then) (?:fix|implement|make (?:it|them) pass)\b", re.IGNORECASE)
 
 
 @dataclass(slots=True)
-class Draft:
-    """An item with only its stated dependencies, the id of its parent, and the ids of the items that it follows.
+class PlanItemDraft:
+    """Holds an item with only its explicit dependencies, the id of its parent, and the ids of the items that it
+    follows.
 
-    An item that writes tests before their code ``passes_with`` the items that write this code.
+    For an item that writes tests before their code, ``passes_with`` names the items that write this code.
     """
 
     item: PlanItem
@@ -38,39 +40,47 @@ class Draft:
     passes_with: tuple[str, ...] = ()
 
 
-def ordered_plan(name: str, plan_format: PlanFormat, drafts: Sequence[Draft], notes: Iterable[Note]) -> Plan:
-    """The plan whose items have all their dependencies. Of two drafts with one id, an open one is ordered.
+def build_ordered_plan(
+    name: str, plan_format: PlanFormat, drafts: Sequence[PlanItemDraft], notes: Iterable[PlanNote]
+) -> Plan:
+    """Build a plan whose items have both their explicit and their implied dependencies.
+
+    If two drafts share an id, the open one gets the dependencies.
 
     Raises:
-        PlanError: parents form a circle.
+        PlanError: The parents form a cycle.
     """
     by_id = {each.item.id: each for each in sorted(reversed(drafts), key=lambda each: each.item.is_open)}
     by_id = {each.item.id: each for each in drafts if by_id[each.item.id] is each}
     items, notes = {key: each.item for key, each in by_id.items()}, list(notes)
-    ancestors = {key: _ancestors(each, by_id) for key, each in by_id.items()}
-    inherited = {key: _inherited(key, items, ancestors) for key in items}
-    notes += _defer(items, {key: (*item.after, *inherited[key], *ancestors[key]) for key, item in items.items()})
+    ancestors = {key: _list_ancestor_ids(each, by_id) for key, each in by_id.items()}
+    inherited = {key: _list_inherited_dependencies(key, items, ancestors) for key in items}
+    notes += _defer_dependents(
+        items, {key: (*item.after, *inherited[key], *ancestors[key]) for key, item in items.items()}
+    )
     parts: dict[str, list[str]] = {}
     for key, above in ancestors.items():
         if above:
             parts.setdefault(above[0], []).append(key)
     implied = {key: (*inherited[key], *each.follows, *parts.get(key, ())) for key, each in by_id.items()}
     if any(implied.values()):
-        notes += _add_implied(items, implied)
+        notes += _add_implied_dependencies(items, implied)
     for key, own in parts.items():
         if not set(own).isdisjoint(items[key].after):
-            items[key] = replace(items[key], text=f"{items[key].text}\n\n{_AFTER_PARTS}".lstrip())
+            items[key] = replace(items[key], text=f"{items[key].text}\n\n{_SUBTASKS_FIRST_TEXT}".lstrip())
     ordered = tuple(items[each.item.id] if by_id[each.item.id] is each else each.item for each in drafts)
-    groups = tuple(_groups(items, _code_of_tests(items, by_id)))
+    groups = tuple(_group_tests_with_implementations(items, _map_tests_to_implementations(items, by_id)))
     for group in groups:
-        first, names = items[group.items[0]], listed([key for key in group.items if items[key].is_open], 5)
-        text = f"tests that are written first fail without their code, so the one task {group.task} does {names}"
-        notes.append(Note(first.file, first.line, text))
+        first, names = items[group.items[0]], format_name_list([key for key in group.items if items[key].is_open], 5)
+        text = (
+            f"tests that are written first fail without their code, so the one task {group.joined_task_id} does {names}"
+        )
+        notes.append(PlanNote(first.file, first.line, text))
     return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))), groups)
 
 
-def follow_in_groups(groups: Iterable[Sequence[Draft]]) -> None:
-    """Let the drafts of each group follow all those of the group before."""
+def chain_draft_groups(groups: Iterable[Sequence[PlanItemDraft]]) -> None:
+    """Make the drafts of each group follow all drafts of the previous group."""
     before: tuple[str, ...] = ()
     for group in filter(None, groups):
         for draft in group:
@@ -78,8 +88,8 @@ def follow_in_groups(groups: Iterable[Sequence[Draft]]) -> None:
         before = tuple(draft.item.id for draft in group)
 
 
-def _ancestors(draft: Draft, drafts: Mapping[str, Draft]) -> list[str]:
-    """The ids of its parent, its parent's parent and so on."""
+def _list_ancestor_ids(draft: PlanItemDraft, drafts: Mapping[str, PlanItemDraft]) -> list[str]:
+    """Return the ids of the draft's parent, its grandparent and so on."""
     found, item = list[str](), draft.item
     while draft.parent and draft.parent in drafts:
         found.append(draft.parent)
@@ -90,15 +100,17 @@ def _ancestors(draft: Draft, drafts: Mapping[str, Draft]) -> list[str]:
     return found
 
 
-def _inherited(key: str, items: Mapping[str, PlanItem], ancestors: Mapping[str, list[str]]) -> list[str]:
-    """What the open ancestors of an item wait for, except for their own parts."""
+def _list_inherited_dependencies(
+    key: str, items: Mapping[str, PlanItem], ancestors: Mapping[str, list[str]]
+) -> list[str]:
+    """Return the dependencies of an item's open ancestors, except for those ancestors' own subtasks."""
     are_open = (items[above] for above in ancestors[key] if items[above].is_open)
     return [name for above in are_open for name in above.after if above.id not in ancestors.get(name, ())]
 
 
-def _defer(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> list[Note]:
-    """Defer the open items that need a deferred one, since the board would never let them begin."""
-    deferred, notes = [key for key, item in items.items() if item.state is ItemState.DEFERRED], list[Note]()
+def _defer_dependents(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> list[PlanNote]:
+    """Defer the open items that depend on a deferred item, since the board would never let them begin."""
+    deferred, notes = [key for key, item in items.items() if item.state is ItemState.DEFERRED], list[PlanNote]()
     needed_by: dict[str, list[str]] = {}
     for key, names in needs.items() if deferred else ():
         for name in names:
@@ -108,20 +120,20 @@ def _defer(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> li
         for item in (items[key] for key in needed_by.get(name, ()) if items[key].is_open):
             items[item.id] = replace(item, state=ItemState.DEFERRED)
             deferred.append(item.id)
-            notes.append(Note(item.file, item.line, f"{item.id} is left out until {name} is open or done"))
+            notes.append(PlanNote(item.file, item.line, f"{item.id} is left out until {name} is open or done"))
     return notes
 
 
-def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[Note]:
-    """Add the implied dependencies to the stated ones.
+def _add_implied_dependencies(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[PlanNote]:
+    """Add the implied dependencies to the explicit ones.
 
-    Items that both kinds together would put into a circle take one place in the implied order. An item that is not open
-    passes on the open items before it, so that ticking off an item in the middle does not cut the order in two.
+    Items that would form a cycle under both kinds together share one place in the implied order. An item that is not
+    open passes on the open items before it, so that ticking off an item in the middle does not break the order.
     """
     graph = {key: (*item.after, *implied[key]) for key, item in items.items()}
     stands_for: dict[str, Sequence[str]] = {}
     notes = []
-    for group in _strong_components(graph):
+    for group in _find_strongly_connected_components(graph):
         members = set(group)
         before = implied[group[0]] if len(group) == 1 else [name for key in group for name in graph[key]]
         added = [
@@ -129,16 +141,16 @@ def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]
         ]
         are_open = [items[key] for key in group if items[key].is_open]
         if len(are_open) > 1 and any(not members.isdisjoint(implied[key]) for key in group):
-            first, names = are_open[0], listed([item.id for item in are_open], 5)
+            first, names = are_open[0], format_name_list([item.id for item in are_open], 5)
             text = f"the dependencies of {names} contradict their places in the plan; the dependencies take precedence"
-            notes.append(Note(first.file, first.line, text))
+            notes.append(PlanNote(first.file, first.line, text))
         for item in (items[key] for key in group):
             room = max(limits.DEPENDENCIES_MAX - len(item.after), 0)
             if len(added) > room and item.is_open:
                 text = (
                     f"{item.id} waits only for the last {room} of the {len(added):,} items before it; a task may have"
                 )
-                notes.append(Note(item.file, item.line, f"{text} {limits.DEPENDENCIES_MAX} dependencies"))
+                notes.append(PlanNote(item.file, item.line, f"{text} {limits.DEPENDENCIES_MAX} dependencies"))
             after = dict.fromkeys((*item.after, *added[max(len(added) - room, 0) :]))
             items[item.id] = replace(item, after=tuple(after))
         passed_on = (
@@ -148,17 +160,21 @@ def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]
     return notes
 
 
-def _code_of_tests(items: Mapping[str, PlanItem], drafts: Mapping[str, Draft]) -> dict[str, Sequence[str]]:
-    """For each item that writes failing tests, the items that make them pass.
+def _map_tests_to_implementations(
+    items: Mapping[str, PlanItem], drafts: Mapping[str, PlanItemDraft]
+) -> dict[str, Sequence[str]]:
+    """Map each item that writes failing tests to the items that make them pass.
 
-    Unless the reader has named them, they are those that wait for it, or else the next item with the same parent, or
-    else that parent.
+    Unless the format's reader has named them, they are the items that depend on it, or else the next item with the same
+    parent, or else that parent.
     """
     found: dict[str, Sequence[str]] = {key: each.passes_with for key, each in drafts.items() if each.passes_with}
     waiting = {
         key: list[str]()
         for key, item in items.items()
-        if key not in found and _FAILING_TESTS.search(item.title) and not _WITH_ITS_CODE.search(item.title)
+        if key not in found
+        and _WRITES_FAILING_TESTS_PATTERN.search(item.title)
+        and not _ALSO_IMPLEMENTS_PATTERN.search(item.title)
     }
     next_in: dict[str | None, str] = {}
     for key in reversed(list(items)) if waiting else ():
@@ -172,22 +188,30 @@ def _code_of_tests(items: Mapping[str, PlanItem], drafts: Mapping[str, Draft]) -
     return found | {key: names for key, names in waiting.items() if names}
 
 
-def _groups(items: Mapping[str, PlanItem], code_of: Mapping[str, Sequence[str]]) -> Iterator[ItemGroup]:
-    """Open tests, their code, and whatever must come between the two. A plan with a circle has none, and is refused."""
+def _group_tests_with_implementations(
+    items: Mapping[str, PlanItem], code_of: Mapping[str, Sequence[str]]
+) -> Iterator[ItemGroup]:
+    """Yield groups of open test items, their implementations, and the items that must come between the two.
+
+    Yield nothing for a plan with a cycle, which is refused.
+    """
     graph = {key: list(item.after) for key, item in items.items()} if code_of else {}
-    if any(sum(items[key].is_open for key in each) > 1 for each in _strong_components(graph)):
+    if any(sum(items[key].is_open for key in each) > 1 for each in _find_strongly_connected_components(graph)):
         return
     for test, code in code_of.items():
         for name in filter(graph.__contains__, code):
             graph[test].append(name)
             graph[name].append(test)
-    for names in _strong_components(graph):
+    for names in _find_strongly_connected_components(graph):
         if {name in code_of for name in names if items[name].is_open} == {True, False}:
             yield ItemGroup(tuple(names), tuple(name for name in names if name in code_of))
 
 
-def _strong_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:
-    """The sets of nodes that all reach each other, each after those that it reaches: Tarjan's algorithm, as a loop."""
+def _find_strongly_connected_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:
+    """Yield the strongly connected components, each after those that it reaches.
+
+    This is an iterative form of Tarjan's algorithm.
+    """
     position = {key: number for number, key in enumerate(graph)}
     lowest, stack, finished = dict[str, int](), list[str](), len(graph)
     for root in graph:

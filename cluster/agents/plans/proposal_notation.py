@@ -1,20 +1,25 @@
-"""A proposal as a checklist in SWOOSH's own notation, for a person's editor, and the way back."""
+"""Converts a proposal to a checklist in SWOOSH's own notation for a person to edit, and parses the edited checklist."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.agents.plans.notation import write_checklist
+from cluster.agents.plans.notation import format_checklist
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import PlanError, PlanItem
-from cluster.agents.policy.plans.proposals import Proposal, faults, members_of, tidied
-from cluster.agents.policy.plans.validation import validate
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.plans.proposals import (
+    ParsedProposal,
+    find_proposal_errors,
+    get_proposed_task_fields,
+    normalize_proposed_task,
+)
+from cluster.agents.policy.plans.validation import validate_plans
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import ProposedTask
 
-FILE = "plan.md"
-"""What the editor and the messages call the text."""
-_INSTRUCTIONS = """\
+PROPOSAL_FILE_NAME = "plan.md"
+"""The editor and the error messages use this name for the text."""
+_EDITOR_INSTRUCTIONS = """\
 <!--
 Each item becomes a task, and the indented lines below it are its text. Change, add or delete items, and then save and
 close this file. Nothing is sent before you accept the plan. docs/plans.md explains the marks.
@@ -23,21 +28,26 @@ close this file. Nothing is sent before you accept the plan. docs/plans.md expla
 """
 
 
-def to_checklist(tasks: Sequence[ProposedTask]) -> str:
-    """The text to edit."""
-    items = (PlanItem(**members_of(each)) for each in tasks)
-    return _INSTRUCTIONS + write_checklist(items)
+def format_proposal_checklist(tasks: Sequence[ProposedTask]) -> str:
+    """Format the proposed tasks as an editable checklist with instructions."""
+    items = (PlanItem(**get_proposed_task_fields(each)) for each in tasks)
+    return _EDITOR_INSTRUCTIONS + format_checklist(items)
 
 
-def from_checklist(text: str, board: Seen) -> tuple[Proposal, list[str]]:
-    """The proposal in an edited text, and notes on what the reader did not understand. Ticked items are left out."""
+def parse_proposal_checklist(text: str, board: BoardSnapshot) -> tuple[ParsedProposal, list[str]]:
+    """Parse an edited checklist into a proposal, and return it with notes on text that the parser did not understand.
+
+    Leave out ticked items.
+    """
     try:
-        plan = parse_plan(text, FILE)
-        items = [item for item in validate([plan], board.tasks) if item.is_open]
+        plan = parse_plan(text, PROPOSAL_FILE_NAME)
+        items = [item for item in validate_plans([plan], board.tasks) if item.is_open]
     except PlanError as error:
-        return Proposal((), [str(error)]), []
+        return ParsedProposal((), [str(error)]), []
     tasks = tuple(
-        tidied(ProposedTask(it.id, it.title, it.text, it.after, it.priority, it.labels, it.files, it.acceptance))
+        normalize_proposed_task(
+            ProposedTask(it.id, it.title, it.text, it.after, it.priority, it.labels, it.files, it.acceptance)
+        )
         for it in items
     )
-    return Proposal(tasks, faults(tasks, board)), [str(note) for note in plan.notes]
+    return ParsedProposal(tasks, find_proposal_errors(tasks, board)), [str(note) for note in plan.notes]

@@ -12,172 +12,214 @@ from itertools import groupby
 
 from msgspec.structs import replace
 
-from cluster.agents.plans.markdown import Checkbox, Document, Heading
-from cluster.agents.plans.marks import PRIORITIES
-from cluster.agents.plans.notation import phase_name, phase_of, read_item
-from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
-from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
-from cluster.agents.policy.plans.model import ABOUT_PHASE, Note, Plan, PlanError, PlanFormat
-from cluster.agents.policy.text import short_line
+from cluster.agents.plans.markdown import Checkbox, MarkdownDocument, MarkdownHeading
+from cluster.agents.plans.marks import PRIORITY_BY_SPELLING
+from cluster.agents.plans.notation import find_phase_heading, parse_checkbox_item, shorten_phase_name
+from cluster.agents.plans.numbered import (
+    build_numbered_item,
+    derive_feature_name,
+    find_direct_subtasks,
+    find_enclosing_task,
+    is_step_within_task,
+)
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, chain_draft_groups
+from cluster.agents.policy.plans.model import PHASE_INTRODUCTION_PREFIX, Plan, PlanError, PlanFormat, PlanNote
+from cluster.agents.policy.text import to_short_line
 from swoosh.state import PRIORITY_NORMAL
 
-_NUMBER = r"T\d{3,5}(?:[a-z]|[.-]\d{1,2})?\b"
-_TAGS = r"(?:[\s*`]*+\[[A-Z][\w, +/-]{0,20}\](?!\()[*`]*+)*"
-_HEAD = re.compile(
-    rf"(?P<before>{_TAGS})[\s*`\[]*+(?P<number>{_NUMBER})[*`\]:.]*+(?P<tags>{_TAGS})(?:\s*+[—–:-]\s)?\s*"
+_TASK_NUMBER_PATTERN = r"T\d{3,5}(?:[a-z]|[.-]\d{1,2})?\b"
+_BRACKET_TAGS_PATTERN = r"(?:[\s*`]*+\[[A-Z][\w, +/-]{0,20}\](?!\()[*`]*+)*"
+_TASK_PREFIX_PATTERN = re.compile(
+    rf"(?P<before>{_BRACKET_TAGS_PATTERN})[\s*`\[]*+(?P<number>{_TASK_NUMBER_PATTERN})[*`\]:.]*+(?P<tags>{_BRACKET_TAGS_PATTERN})(?:\s*+[—–:-]\s)?\s*"
 )
-_RANGE = re.compile(rf"({_NUMBER})(?:\s*(?:[-–—]|\.\.+|to|through)\s*({_NUMBER}))?")
-_REMARK = r"\((?:(?!T\d{3})[^()\n]){1,80}\)"
-_BETWEEN = rf"(?:[\s*`]*+{_REMARK}(?=,| and\b))?(?:[\s*`,&+/–—-]|\.\.|and\b|to\b|through\b)+"
-_NUMBERS = rf"[\s*`(\[]{{0,8}}(?:tasks? )?{_NUMBER}(?>(?:{_BETWEEN}{_NUMBER})*)"
-_DEPENDS = r"(?i:depends(?: on| upon)?|dependent on|dependenc(?:y|ies)|deps|blocked by)[*:]*+"
-_STATED = re.compile(rf"\b{_DEPENDS}({_NUMBERS})")
-_HINTED = re.compile(rf"\b(?i:after|requires|needs)[*:]*+({_NUMBERS})")
-_IN_WORDS = re.compile(r"\((?i:depends on)[^()]*\)")
-_RELATION = re.compile(
-    rf"(?P<left>{_NUMBERS})[\s*`):]*+(?:{_REMARK}[\s*:]*+)?"
-    rf"(?=(?:(?P<first>blocks?|(?:must (?:be )?completed? )?before|→|->)|{_DEPENDS}|requires?|after)"
-    rf"(?:(?!{_NUMBERS}) [\w /&*-]{{1,40}}(?=\())?(?P<right>{_NUMBERS}))"
-    r"|" + _NUMBERS
+_NUMBER_RANGE_PATTERN = re.compile(
+    rf"({_TASK_NUMBER_PATTERN})(?:\s*(?:[-–—]|\.\.+|to|through)\s*({_TASK_NUMBER_PATTERN}))?"
 )
-"""Either side may have a name: "Models (T010-T011) before services (T012)", "T010 (models) blocks T012"."""
-_PRIORITY = re.compile(r"Priority[*: ]*+(P\d)", re.IGNORECASE)
-_INTRODUCTION_CHARS = 1_000
-_BOX_IN_HEADING = re.compile(r"\[[ xX]\]|[✅✓✔]\ufe0f?")
-_DONE_IN_HEADING = re.compile(r"\[[xX]\]|[✅✓✔]|\b(?:DONE|COMPLETED?)\W*\Z")
-_DONE_STATUS = re.compile(r"[\s*-]*+Status[*:\s]++(?:\[x\]|[✅✓✔]|\W*+(?:done|completed?)\b)", re.IGNORECASE)
-_PHASE_NUMBER = r"\W*+(?:Phase\s+[\w.]+|\d[\w.]*)?\W*+"
-_TESTS = re.compile(
-    rf"{_PHASE_NUMBER}(?:(?:write|failing|TDD|contract|unit|integration|and)\W++)*tests?\b(?! (?:and|&) impl)",
+_PARENTHETICAL_PATTERN = r"\((?:(?!T\d{3})[^()\n]){1,80}\)"
+_NUMBER_SEPARATOR_PATTERN = (
+    rf"(?:[\s*`]*+{_PARENTHETICAL_PATTERN}(?=,| and\b))?(?:[\s*`,&+/–—-]|\.\.|and\b|to\b|through\b)+"
+)
+_NUMBER_LIST_PATTERN = (
+    rf"[\s*`(\[]{{0,8}}(?:tasks? )?{_TASK_NUMBER_PATTERN}(?>(?:{_NUMBER_SEPARATOR_PATTERN}{_TASK_NUMBER_PATTERN})*)"
+)
+_DEPENDENCY_KEYWORD_PATTERN = r"(?i:depends(?: on| upon)?|dependent on|dependenc(?:y|ies)|deps|blocked by)[*:]*+"
+_EXPLICIT_DEPENDENCY_PATTERN = re.compile(rf"\b{_DEPENDENCY_KEYWORD_PATTERN}({_NUMBER_LIST_PATTERN})")
+_HINTED_DEPENDENCY_PATTERN = re.compile(rf"\b(?i:after|requires|needs)[*:]*+({_NUMBER_LIST_PATTERN})")
+_PROSE_DEPENDENCY_PATTERN = re.compile(r"\((?i:depends on)[^()]*\)")
+_ORDER_SENTENCE_PATTERN = re.compile(
+    rf"(?P<left>{_NUMBER_LIST_PATTERN})[\s*`):]*+(?:{_PARENTHETICAL_PATTERN}[\s*:]*+)?"
+    rf"(?=(?:(?P<first>blocks?|(?:must (?:be )?completed? )?before|→|->)|{_DEPENDENCY_KEYWORD_PATTERN}|requires?|after)"
+    rf"(?:(?!{_NUMBER_LIST_PATTERN}) [\w /&*-]{{1,40}}(?=\())?(?P<right>{_NUMBER_LIST_PATTERN}))"
+    r"|" + _NUMBER_LIST_PATTERN
+)
+"""This matches a sentence that orders tasks.
+
+Either side may have a name: "Models (T010-T011) before services (T012)", "T010 (models) blocks T012".
+"""
+_PRIORITY_PATTERN = re.compile(r"Priority[*: ]*+(P\d)", re.IGNORECASE)
+_PHASE_INTRODUCTION_CHARS_MAX = 1_000
+_HEADING_CHECKBOX_PATTERN = re.compile(r"\[[ xX]\]|[✅✓✔]\ufe0f?")
+_DONE_HEADING_PATTERN = re.compile(r"\[[xX]\]|[✅✓✔]|\b(?:DONE|COMPLETED?)\W*\Z")
+_DONE_STATUS_PATTERN = re.compile(r"[\s*-]*+Status[*:\s]++(?:\[x\]|[✅✓✔]|\W*+(?:done|completed?)\b)", re.IGNORECASE)
+_PHASE_NUMBER_PATTERN = r"\W*+(?:Phase\s+[\w.]+|\d[\w.]*)?\W*+"
+_TESTS_HEADING_PATTERN = re.compile(
+    rf"{_PHASE_NUMBER_PATTERN}(?:(?:write|failing|TDD|contract|unit|integration|and)\W++)*tests?\b(?! (?:and|&) impl)",
     re.IGNORECASE,
 )
-_FIRST = re.compile(
+_TESTS_FIRST_PATTERN = re.compile(
     r"\b(?:first|TDD|(?:must|should|they) fail|before impl\w+|for (?:User Story|US ?\d+))\b", re.IGNORECASE
 )
-_INTEGRATION = re.compile(rf"{_PHASE_NUMBER}Integration\b(?! test)", re.IGNORECASE)
+_INTEGRATION_HEADING_PATTERN = re.compile(rf"{_PHASE_NUMBER_PATTERN}Integration\b(?! test)", re.IGNORECASE)
 
 
-def items_in_headings(document: Document) -> list[Checkbox]:
-    """The items of a ``tasks.md`` that has a section for each, ``### T001 Title``, with checkboxes as mere criteria."""
+def find_heading_items(document: MarkdownDocument) -> list[Checkbox]:
+    """Return the items of a ``tasks.md`` in which each task is a section, such as ``### T001 Title``, and
+    checkboxes are only criteria.
+    """
     if document.name.rpartition("/")[2] != "tasks.md" or any("{#" in box.paragraph for box in document.checkboxes):
         return []
     symbols = {box.line - 1: box.symbol for box in document.checkboxes}
     items, end = list[Checkbox](), 0
-    for (*above, heading), body in document.sections():
-        title = _BOX_IN_HEADING.sub("", heading.title).strip()
-        if heading.line > end and _HEAD.match(title):
+    for (*above, heading), body in document.list_sections():
+        title = _HEADING_CHECKBOX_PATTERN.sub("", heading.title).strip()
+        if heading.line > end and _TASK_PREFIX_PATTERN.match(title):
             criteria, end = {symbols[line].lower() for line in body if line in symbols}, body.stop
-            is_done = _DONE_IN_HEADING.search(heading.title) or any(_DONE_STATUS.match(document.lines[n]) for n in body)
+            is_done = _DONE_HEADING_PATTERN.search(heading.title) or any(
+                _DONE_STATUS_PATTERN.match(document.lines[n]) for n in body
+            )
             symbol = "x" if is_done or criteria == {"x"} else " "
             items.append(Checkbox(heading.line, symbol, False, title, tuple(above), (), body, None))
-    numbered = sum(_HEAD.match(box.paragraph) is not None for box in document.checkboxes)
+    numbered = sum(_TASK_PREFIX_PATTERN.match(box.paragraph) is not None for box in document.checkboxes)
     return items if len(items) > max(numbered, 1) else []
 
 
-def read_sections(document: Document, items: Sequence[Checkbox]) -> Plan:
-    """Read a list whose items are these headings. Raises PlanError like ``read_spec_kit``."""
-    plan = read_spec_kit(document.with_items(items))
+def read_heading_plan(document: MarkdownDocument, items: Sequence[Checkbox]) -> Plan:
+    """Read a plan whose items are these headings. Raise ``PlanError`` as ``read_spec_kit`` does."""
+    plan = read_spec_kit(document.with_extra_items(items))
     text = (
         "each heading with a number is a task; it counts as done if it has [X] or ✅, if its status is done, "
         "or if all its checkboxes are ticked"
     )
-    return replace(plan, notes=(Note(document.name, items[0].line, text), *plan.notes))
+    return replace(plan, notes=(PlanNote(document.name, items[0].line, text), *plan.notes))
 
 
-def is_spec_kit(document: Document) -> bool:
-    """Whether the items are numbered from T001: any of them in ``specs/NAME/tasks.md``, and half of them elsewhere."""
-    numbers = [found["number"] for box in document.checkboxes if (found := _HEAD.match(box.paragraph))]
+def is_spec_kit(document: MarkdownDocument) -> bool:
+    """Return whether the items are numbered in the style T001.
+
+    One such item suffices in ``specs/NAME/tasks.md``; elsewhere half of them must be.
+    """
+    numbers = [found["number"] for box in document.checkboxes if (found := _TASK_PREFIX_PATTERN.match(box.paragraph))]
     if numbers and re.search(r"(?:^|/)specs/[^/]+/tasks\.md$", document.name):
         return True
     outermost = sum(box.parent is None for box in document.checkboxes)
     return any(number.startswith("T0") for number in numbers) and 2 * len(numbers) >= outermost
 
 
-def read_spec_kit(document: Document) -> Plan:
-    """Raises PlanError if an item depends on a number that the list lacks."""
-    notes = list(document.missed_checkboxes())
-    tasks = _tasks(document, notes)
-    drafts = {box: _draft(document, box, tasks, notes) for box in tasks}
-    numbers = _Numbers({head["number"]: drafts[box] for box, head in tasks.items() if head})
+def read_spec_kit(document: MarkdownDocument) -> Plan:
+    """Read a Spec Kit task list as a plan. Raise ``PlanError`` if an item depends on a number that the list lacks."""
+    notes = list(document.find_malformed_checkboxes())
+    tasks = _select_task_checkboxes(document, notes)
+    drafts = {box: _draft_item_from_checkbox(document, box, tasks, notes) for box in tasks}
+    numbers = _TaskNumberIndex({head["number"]: drafts[box] for box, head in tasks.items() if head})
     for box, draft in drafts.items():
-        parent = enclosing_task(box, tasks)
+        parent = find_enclosing_task(box, tasks)
         draft.parent = drafts[parent].item.id if parent else None
-        _add_dependencies(draft, f"{box.paragraph}\n{document.text_below(box, parts_of(box, tasks))}", numbers, notes)
+        _add_inline_dependencies(
+            draft,
+            f"{box.paragraph}\n{document.extract_item_body(box, find_direct_subtasks(box, tasks))}",
+            numbers,
+            notes,
+        )
     parts_first = sorted(tasks, key=lambda box: (box.body.stop, -box.line))
     groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _is_parallel(tasks[box]) else box)
-    follow_in_groups([drafts[box] for box in group] for _, group in groups)
-    notes += _add_relations(document, numbers)
+    chain_draft_groups([drafts[box] for box in group] for _, group in groups)
+    notes += _apply_order_sentences(document, numbers)
     _pair_tests_with_code(drafts)
-    return ordered_plan(document.name, PlanFormat.SPEC_KIT, list(drafts.values()), notes)
+    return build_ordered_plan(document.name, PlanFormat.SPEC_KIT, list(drafts.values()), notes)
 
 
-class _Numbers:
-    """The items that have a number, in the order of the file."""
+class _TaskNumberIndex:
+    """Looks up items by their task number, and keeps them in the order of the file."""
 
-    def __init__(self, drafts: Mapping[str, Draft]) -> None:
+    def __init__(self, drafts: Mapping[str, PlanItemDraft]) -> None:
         self._drafts = list(drafts.values())
         self._positions = {number: position for position, number in enumerate(drafts)}
 
-    def unknown(self, text: str) -> list[str]:
-        return [number for number in re.findall(_NUMBER, text) if number not in self._positions]
+    def find_unknown_numbers(self, text: str) -> list[str]:
+        return [number for number in re.findall(_TASK_NUMBER_PATTERN, text) if number not in self._positions]
 
-    def named(self, text: str) -> Iterator[Draft]:
-        """The items that a text such as "T002, T004-T007" names."""
-        for first, last in _RANGE.findall(text):
+    def find_referenced_drafts(self, text: str) -> Iterator[PlanItemDraft]:
+        """Yield the items to which a text such as "T002, T004-T007" refers."""
+        for first, last in _NUMBER_RANGE_PATTERN.findall(text):
             ends = [self._positions[number] for number in (first, last) if number in self._positions]
             yield from self._drafts[min(ends) : max(ends) + 1] if ends else ()
 
 
-def _tasks(document: Document, notes: list[Note]) -> dict[Checkbox, re.Match[str] | None]:
-    """The checkboxes that are tasks. One without a number needs a mark, a phase or numbered neighbours."""
-    heads = {box: _HEAD.match(box.paragraph) for box in document.checkboxes}
+def _select_task_checkboxes(document: MarkdownDocument, notes: list[PlanNote]) -> dict[Checkbox, re.Match[str] | None]:
+    """Select the checkboxes that are tasks. An unnumbered one needs a mark, a phase or numbered items in its
+    section.
+    """
+    heads = {box: _TASK_PREFIX_PATTERN.match(box.paragraph) for box in document.checkboxes}
     sections = {box.headings[-1].line if box.headings else 0 for box, head in heads.items() if head}
     tasks = dict[Checkbox, re.Match[str] | None]()
     for box, head in heads.items():
-        if not head and is_step(box, tasks, document.name, notes):
+        if not head and is_step_within_task(box, tasks, document.name, notes):
             continue
-        if (box.headings[-1].line if box.headings else 0) in sections or phase_of(box) or "{#" in box.paragraph:
+        if (
+            (box.headings[-1].line if box.headings else 0) in sections
+            or find_phase_heading(box)
+            or "{#" in box.paragraph
+        ):
             tasks[box] = head
         elif box.symbol == " ":
-            text = f"{short_line(box.paragraph, 60)!r} is left out: it is in no phase, and has no number such as T001"
-            notes.append(Note(document.name, box.line, text))
+            text = (
+                f"{to_short_line(box.paragraph, 60)!r} is left out: it is in no phase, and has no number such as T001"
+            )
+            notes.append(PlanNote(document.name, box.line, text))
     return tasks
 
 
-def _draft(document: Document, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[Note]) -> Draft:
-    parsed = read_item(document, box, parts_of(box, tasks), notes, may_wrap=True)
-    phase = phase_of(box) or (box.headings[-1] if box.headings and box.headings[-1].level > 1 else None)
+def _draft_item_from_checkbox(
+    document: MarkdownDocument, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[PlanNote]
+) -> PlanItemDraft:
+    parsed = parse_checkbox_item(document, box, find_direct_subtasks(box, tasks), notes, may_wrap=True)
+    phase = find_phase_heading(box) or (box.headings[-1] if box.headings and box.headings[-1].level > 1 else None)
     name, title, source = parsed.item.id, parsed.item.title, f"This is a task of {document.name}."
-    if head := _HEAD.match(title):
+    if head := _TASK_PREFIX_PATTERN.match(title):
         tags = [tag for tag in re.findall(r"\[(.*?)\]", head["before"] + head["tags"]) if tag != "P"]
-        name, title = f"{feature_of(document.name) or ''} {head['number']}", title[head.end() :]
+        name, title = f"{derive_feature_name(document.name) or ''} {head['number']}", title[head.end() :]
         title = title.replace("**", "", title.count("**") % 2)
         source = f"This is {head['number']} of {document.name}{f''', for {', '.join(tags)}''' if tags else ''}."
-    introduction = "\n\n".join(phase.paragraphs)[:_INTRODUCTION_CHARS] if phase else ""
-    item = numbered_item(parsed, name, title, source, introduction and ABOUT_PHASE + introduction)
+    introduction = "\n\n".join(phase.paragraphs)[:_PHASE_INTRODUCTION_CHARS_MAX] if phase else ""
+    item = build_numbered_item(parsed, name, title, source, introduction and PHASE_INTRODUCTION_PREFIX + introduction)
     if phase:
-        stated = _PRIORITY.search(f"{phase.title}\n{introduction}") if item.priority == PRIORITY_NORMAL else None
-        priority = PRIORITIES.get(stated[1].lower(), PRIORITIES["lowest"]) if stated else item.priority
-        item = replace(item, phase=phase_name(phase.title), priority=priority)
-    return Draft(item)
+        stated = (
+            _PRIORITY_PATTERN.search(f"{phase.title}\n{introduction}") if item.priority == PRIORITY_NORMAL else None
+        )
+        priority = (
+            PRIORITY_BY_SPELLING.get(stated[1].lower(), PRIORITY_BY_SPELLING["lowest"]) if stated else item.priority
+        )
+        item = replace(item, phase=shorten_phase_name(phase.title), priority=priority)
+    return PlanItemDraft(item)
 
 
-def _pair_tests_with_code(drafts: Mapping[Checkbox, Draft]) -> None:
-    """Tests that are written first pass with the rest of their phase, up to its next tests.
+def _pair_tests_with_code(drafts: Mapping[Checkbox, PlanItemDraft]) -> None:
+    """Link tests that are written first to the items that make them pass: the rest of their phase, up to its next
+    tests.
 
-    Spec Kit's earlier template gives them a phase of their own. They then pass with the next phase, and with
+    Spec Kit's earlier template gives the tests a phase of their own. They then pass with the next phase, and with
     "Integration" if that follows it.
     """
-    sections = [(heading, list(boxes)) for heading, boxes in groupby(drafts, _tests_first_heading)]
+    sections = [(heading, list(boxes)) for heading, boxes in groupby(drafts, _find_tests_first_heading)]
     code: list[Checkbox] = []
     for heading, boxes in reversed(sections):
         if heading is None:
             code = boxes
             continue
-        phase = _phase(boxes[0])
-        phases = [(each, list(its_boxes)) for each, its_boxes in groupby(code, _phase)]
+        phase = _find_phase_or_section(boxes[0])
+        phases = [(each, list(its_boxes)) for each, its_boxes in groupby(code, _find_phase_or_section)]
         if phase is heading:
-            phases[1:] = [each for each in phases[1:2] if each[0] and _INTEGRATION.match(each[0].title)]
+            phases[1:] = [each for each in phases[1:2] if each[0] and _INTEGRATION_HEADING_PATTERN.match(each[0].title)]
         else:
             phases = [each for each in phases[:1] if each[0] is phase]
         names = tuple(drafts[box].item.id for _, its_boxes in phases for box in its_boxes)
@@ -185,41 +227,53 @@ def _pair_tests_with_code(drafts: Mapping[Checkbox, Draft]) -> None:
             drafts[box].passes_with = names if box is boxes[0] else names[:1]
 
 
-def _tests_first_heading(box: Checkbox) -> Heading | None:
-    about_tests = (each for each in box.headings if each.level > 1 and _TESTS.match(each.title))
-    return next((each for each in about_tests if any(map(_FIRST.search, (each.title, *each.paragraphs)))), None)
+def _find_tests_first_heading(box: Checkbox) -> MarkdownHeading | None:
+    about_tests = (each for each in box.headings if each.level > 1 and _TESTS_HEADING_PATTERN.match(each.title))
+    return next(
+        (each for each in about_tests if any(map(_TESTS_FIRST_PATTERN.search, (each.title, *each.paragraphs)))), None
+    )
 
 
-def _phase(box: Checkbox) -> Heading | None:
-    return phase_of(box) or next((each for each in box.headings if each.level > 1), None)
+def _find_phase_or_section(box: Checkbox) -> MarkdownHeading | None:
+    return find_phase_heading(box) or next((each for each in box.headings if each.level > 1), None)
 
 
 def _is_parallel(head: re.Match[str] | None) -> bool:
     return head is not None and "[P]" in head[0]
 
 
-def _add_dependencies(draft: Draft, text: str, numbers: _Numbers, notes: list[Note]) -> None:
-    """Read "depends on T002". Since "after T002" may be mere prose, it counts only if that item comes earlier."""
+def _add_inline_dependencies(draft: PlanItemDraft, text: str, numbers: _TaskNumberIndex, notes: list[PlanNote]) -> None:
+    """Add the dependencies that an item states as "depends on T002".
+
+    Since "after T002" may be mere prose, it counts only if that item comes earlier.
+    """
     item = draft.item
-    stated = " , ".join(_STATED.findall(text))
-    if item.is_open and (unknown := numbers.unknown(stated)):
+    stated = " , ".join(_EXPLICIT_DEPENDENCY_PATTERN.findall(text))
+    if item.is_open and (unknown := numbers.find_unknown_numbers(stated)):
         cause = f"{item.id} depends on {unknown[0]}, which is not in this list; correct the number, or add that task"
         raise PlanError(item.file, item.line, cause)
-    if after := [other.item.id for other in numbers.named(stated) if other is not draft]:
+    if after := [other.item.id for other in numbers.find_referenced_drafts(stated) if other is not draft]:
         draft.item = replace(item, after=tuple(dict.fromkeys([*item.after, *after])))
-    draft.follows += _earlier(draft, list(numbers.named(" , ".join(_HINTED.findall(text)))))
-    if item.is_open and not stated and (words := _IN_WORDS.search(text)):
-        sentence = f"{short_line(words[0], 80)} names no task, so {item.id} waits only for the items before it"
-        notes.append(Note(item.file, item.line, sentence))
+    draft.follows += _list_earlier_item_ids(
+        draft, list(numbers.find_referenced_drafts(" , ".join(_HINTED_DEPENDENCY_PATTERN.findall(text))))
+    )
+    if item.is_open and not stated and (words := _PROSE_DEPENDENCY_PATTERN.search(text)):
+        sentence = f"{to_short_line(words[0], 80)} names no task, so {item.id} waits only for the items before it"
+        notes.append(PlanNote(item.file, item.line, sentence))
 
 
-def _add_relations(document: Document, numbers: _Numbers) -> Iterator[Note]:
-    """Follow sentences outside of the items, such as "T008 blocks T009", as far as they agree with the order."""
-    for line, text in document.prose():
-        for found in (each for each in _RELATION.finditer(text) if each["left"]):
-            left, right = list(numbers.named(found["left"])), list(numbers.named(found["right"]))
+def _apply_order_sentences(document: MarkdownDocument, numbers: _TaskNumberIndex) -> Iterator[PlanNote]:
+    """Apply sentences outside of the items, such as "T008 blocks T009", as far as they agree with the order of the
+    file.
+    """
+    for line, text in document.iter_prose_lines():
+        for found in (each for each in _ORDER_SENTENCE_PATTERN.finditer(text) if each["left"]):
+            left, right = (
+                list(numbers.find_referenced_drafts(found["left"])),
+                list(numbers.find_referenced_drafts(found["right"])),
+            )
             first, later = (left, right) if found["first"] else (right, left)
-            earlier = [_earlier(draft, first) for draft in later]
+            earlier = [_list_earlier_item_ids(draft, first) for draft in later]
             for draft, names in zip(later, earlier, strict=True):
                 draft.follows += names
             if any(len(names) < len(first) for names in earlier):
@@ -227,8 +281,8 @@ def _add_relations(document: Document, numbers: _Numbers) -> Iterator[Note]:
                     "this contradicts the order of the items, which takes precedence; move them, or add "
                     "`(depends on T001)`"
                 )
-                yield Note(document.name, line, sentence)
+                yield PlanNote(document.name, line, sentence)
 
 
-def _earlier(draft: Draft, others: Sequence[Draft]) -> tuple[str, ...]:
+def _list_earlier_item_ids(draft: PlanItemDraft, others: Sequence[PlanItemDraft]) -> tuple[str, ...]:
     return tuple(other.item.id for other in others if (other.item.line or 0) < (draft.item.line or 0))

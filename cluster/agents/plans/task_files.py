@@ -1,6 +1,7 @@
-"""Reads Markdown files that each hold one task, as Backlog.md writes them and as people do.
+"""Reads Markdown files that each hold one task, written by Backlog.md or by hand.
 
-Fields are in the front matter. All the rest is the task's text, its checkboxes too: they are acceptance criteria.
+Fields are in the front matter. Everything else is the task's text, including its checkboxes, which are acceptance
+criteria.
 """
 
 from __future__ import annotations
@@ -12,131 +13,147 @@ from pathlib import PurePosixPath
 
 from msgspec.structs import replace
 
-from cluster.agents.plans.front_matter import keys_of, split_front_matter
-from cluster.agents.plans.notation import phase_name
-from cluster.agents.plans.ordering import Draft, ordered_plan
-from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
-from cluster.agents.policy.plans.model import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
-from swoosh.task_ids import task_id
+from cluster.agents.plans.front_matter import find_front_matter_keys, split_front_matter
+from cluster.agents.plans.notation import shorten_phase_name
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
+from cluster.agents.plans.records import PlanRecord, check_unique_item_ids, join_paragraphs, report_unread_fields
+from cluster.agents.policy.plans.model import ItemState, Plan, PlanError, PlanFormat, PlanItem, PlanNote
+from swoosh.task_ids import derive_task_id
 
-_BACKLOG_NAME = re.compile(r"(?P<id>[A-Za-z]+-\d+(?:\.\d+)*) - (?P<title>.*)\.md")
-_SECTION_MARK = re.compile(r"^<!-- [A-Z_:]+:(?:BEGIN|END) -->[ \t]*\n?", re.MULTILINE)
-_HEADING = re.compile(r"\s*+(?:# +(?P<title>.+)|(?P<underlined>.+)\n=+[ \t]*)(?:\n|\Z)")
-_FIELD_IN_TEXT = re.compile(r"[-*#\s]*+(status|priority|depends on|dependencies|blocked by)\**(?::|$)", re.IGNORECASE)
-_OPEN_BOX = re.compile(r"\s*+[-+*] \[ \]")
-_IGNORED = "created updated date author subtasks onstatuschange type"
+_BACKLOG_FILE_NAME_PATTERN = re.compile(r"(?P<id>[A-Za-z]+-\d+(?:\.\d+)*) - (?P<title>.*)\.md")
+_SECTION_MARKER_PATTERN = re.compile(r"^<!-- [A-Z_:]+:(?:BEGIN|END) -->[ \t]*\n?", re.MULTILINE)
+_TITLE_HEADING_PATTERN = re.compile(r"\s*+(?:# +(?P<title>.+)|(?P<underlined>.+)\n=+[ \t]*)(?:\n|\Z)")
+_FIELD_IN_BODY_PATTERN = re.compile(
+    r"[-*#\s]*+(status|priority|depends on|dependencies|blocked by)\**(?::|$)", re.IGNORECASE
+)
+_OPEN_CHECKBOX_PATTERN = re.compile(r"\s*+[-+*] \[ \]")
+_IGNORED_FIELDS = "created updated date author subtasks onstatuschange type"
 
 
 def is_task_file(text: str) -> bool:
-    """Whether a file is one task. A checklist may have front matter too, but has no id together with a status."""
-    keys = keys_of(text)
+    """Return whether the text describes a single task.
+
+    A checklist may also have front matter, but not an id together with a status.
+    """
+    keys = find_front_matter_keys(text)
     return {"id", "title"} <= keys and not keys.isdisjoint({"status", "dependencies"})
 
 
-def backlog_id(file: str) -> str | None:
-    """The id in the name of one of Backlog.md's files, such as ``task-7 - Add-search.md``."""
-    found = _BACKLOG_NAME.fullmatch(PurePosixPath(file).name)
-    return task_id(found["id"]) if found else None
+def parse_backlog_id(file: str) -> str | None:
+    """Return the task id in a Backlog.md file name such as ``task-7 - Add-search.md``, or None for any other name."""
+    found = _BACKLOG_FILE_NAME_PATTERN.fullmatch(PurePosixPath(file).name)
+    return derive_task_id(found["id"]) if found else None
 
 
 def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, ItemState]) -> Plan:
-    """The tasks in these files, by their ``ordinal`` and then in the given order.
+    """Read these task files as a plan, ordered by their ``ordinal`` and then as given.
 
-    ``put_away`` has the files that Backlog.md has moved to the folder for a state. Their names say all that is needed.
+    ``put_away`` holds the files that Backlog.md has moved to the folder for a state. Only their names are needed.
     """
-    notes, records, drafts = list[Note](), list[Record](), list[Draft]()
+    notes, records, drafts = list[PlanNote](), list[PlanRecord](), list[PlanItemDraft]()
     for file, text in texts.items():
         record, body = split_front_matter(text, file)
         if not (record.fields or body.strip()):
             raise PlanError(file, None, "the file is empty; describe a task in it, or remove it")
         records.append(record)
-        drafts.append(_draft(record, body, notes))
+        drafts.append(_draft_item_from_file(record, body, notes))
         if not record.fields:
-            notes += _fields_in_text(file, text)
-    check_distinct([draft.item for draft in drafts])
-    drafts = [draft for _, draft in sorted(zip(records, drafts, strict=True), key=lambda each: _ordinal(each[0]))]
+            notes += _warn_of_fields_in_body(file, text)
+    check_unique_item_ids([draft.item for draft in drafts])
+    drafts = [draft for _, draft in sorted(zip(records, drafts, strict=True), key=lambda each: _read_ordinal(each[0]))]
     ids = {draft.item.id for draft in drafts}
     for file, state in put_away.items():
-        if (item_id := backlog_id(file)) and item_id not in ids:
+        if (item_id := parse_backlog_id(file)) and item_id not in ids:
             ids.add(item_id)
-            drafts.append(Draft(PlanItem(item_id, PurePosixPath(file).stem, state=state, file=file)))
-    _resolve(drafts)
-    is_backlog = any(map(backlog_id, [*texts, *put_away])) or any("created_date" in each.fields for each in records)
+            drafts.append(PlanItemDraft(PlanItem(item_id, PurePosixPath(file).stem, state=state, file=file)))
+    _resolve_task_references(drafts)
+    is_backlog = any(map(parse_backlog_id, [*texts, *put_away])) or any(
+        "created_date" in each.fields for each in records
+    )
     plan_format = PlanFormat.BACKLOG if is_backlog else PlanFormat.TASK_FILES
-    return ordered_plan(name, plan_format, drafts, notes + unread_fields(records, _IGNORED))
+    return build_ordered_plan(name, plan_format, drafts, notes + report_unread_fields(records, _IGNORED_FIELDS))
 
 
-def _draft(record: Record, body: str, notes: list[Note]) -> Draft:
-    stem, title = PurePosixPath(record.file).stem, record.text("title", "name")
-    item_id = task_id(record.text("id") or backlog_id(record.file) or stem)
-    if not title and (heading := _HEADING.match(body)):
+def _draft_item_from_file(record: PlanRecord, body: str, notes: list[PlanNote]) -> PlanItemDraft:
+    stem, title = PurePosixPath(record.file).stem, record.read_text_field("title", "name")
+    item_id = derive_task_id(record.read_text_field("id") or parse_backlog_id(record.file) or stem)
+    if not title and (heading := _TITLE_HEADING_PATTERN.match(body)):
         title, body = heading["title"] or heading["underlined"], body[heading.end() :]
-    references = record.texts("references") + record.texts("documentation")
-    text = joined(
-        record.text("description"),
-        _SECTION_MARK.sub("", body).strip(),
+    references = record.read_text_list("references") + record.read_text_list("documentation")
+    text = join_paragraphs(
+        record.read_text_field("description"),
+        _SECTION_MARKER_PATTERN.sub("", body).strip(),
         f"References: {', '.join(references)}" if references else "",
-        record.tags(),
+        record.format_tags_line(),
     )
     item = PlanItem(
         item_id,
         " ".join((title or re.sub(r"[-_]+", " ", stem)).split()),
         text,
-        tuple(map(task_id, record.texts("dependencies", "depends_on", "depends", "after", "blocked_by"))),
-        record.priority(notes),
-        files=tuple(record.texts("files", "modified_files")),
-        phase=phase_name(record.text("milestone", "phase")),
-        state=record.state(item_id, notes),
+        tuple(
+            map(derive_task_id, record.read_text_list("dependencies", "depends_on", "depends", "after", "blocked_by"))
+        ),
+        record.read_priority(notes),
+        files=tuple(record.read_text_list("files", "modified_files")),
+        phase=shorten_phase_name(record.read_text_field("milestone", "phase")),
+        state=record.read_item_state(item_id, notes),
         file=record.file,
         line=record.line,
-        acceptance=record.command(),
+        acceptance=record.read_acceptance_command(),
     )
-    parent = record.text("parent_task_id", "parent")
-    return Draft(item, task_id(parent) if parent else None)
+    parent = record.read_text_field("parent_task_id", "parent")
+    return PlanItemDraft(item, derive_task_id(parent) if parent else None)
 
 
-def _ordinal(record: Record) -> float:
-    ordinal = record.text("ordinal")
+def _read_ordinal(record: PlanRecord) -> float:
+    ordinal = record.read_text_field("ordinal")
     return float(ordinal) if re.fullmatch(r"-?\d+(?:\.\d+)?", ordinal) else float("inf")
 
 
-def _fields_in_text(file: str, text: str) -> list[Note]:
-    """Notes on what a file without front matter seems to say about its state, its order, or further tasks."""
+def _warn_of_fields_in_body(file: str, text: str) -> list[PlanNote]:
+    """Return notes about lines of a file without front matter that seem to state its status, its order, or further
+    tasks.
+    """
     lines = list(enumerate(text.split("\n"), 1))
     notes = [
-        Note(file, number, f"{found[1]!r} is read as text; write status, priority and dependencies as front matter")
+        PlanNote(file, number, f"{found[1]!r} is read as text; write status, priority and dependencies as front matter")
         for number, line in lines
-        if (found := _FIELD_IN_TEXT.match(line))
+        if (found := _FIELD_IN_BODY_PATTERN.match(line))
     ]
-    if first := next((number for number, line in lines if _OPEN_BOX.match(line)), None):
-        notes.append(Note(file, first, "this file is one task; give the file itself as a plan to make its items tasks"))
+    if first := next((number for number, line in lines if _OPEN_CHECKBOX_PATTERN.match(line)), None):
+        notes.append(
+            PlanNote(file, first, "this file is one task; give the file itself as a plan to make its items tasks")
+        )
     return notes
 
 
-def _resolve(drafts: Sequence[Draft]) -> None:
-    """A dependency or a parent may name a task by its number or its file: ``7``, ``task-007`` or ``07-search.md``."""
-    spellings = [(each, draft.item.id) for draft in drafts for each in _spellings(draft.item)]
+def _resolve_task_references(drafts: Sequence[PlanItemDraft]) -> None:
+    """Replace references to dependencies and parents with item ids.
+
+    A reference may be a number or a file name: ``7``, ``task-007`` or ``07-search.md``.
+    """
+    spellings = [(each, draft.item.id) for draft in drafts for each in _derive_id_aliases(draft.item)]
     uses = Counter(spelling for spelling, _ in spellings)
     ids = {spelling: item_id for spelling, item_id in spellings if uses[spelling] == 1}
     ids |= {draft.item.id: draft.item.id for draft in drafts}
     titles = {draft.item.id: draft.item.title for draft in drafts}
 
     def resolved(name: str) -> str:
-        return ids.get(name) or ids.get(name.removesuffix("-md")) or ids.get(_number(name), name)
+        return ids.get(name) or ids.get(name.removesuffix("-md")) or ids.get(_extract_task_number(name), name)
 
     for draft in drafts:
         draft.parent = draft.parent and resolved(draft.parent)
         context = f"This is part of: {titles[draft.parent]}" if draft.parent in titles else ""
         after = tuple(map(resolved, draft.item.after))
-        draft.item = replace(draft.item, after=after, text=joined(context, draft.item.text))
+        draft.item = replace(draft.item, after=after, text=join_paragraphs(context, draft.item.text))
 
 
-def _spellings(item: PlanItem) -> set[str]:
+def _derive_id_aliases(item: PlanItem) -> set[str]:
     leading = re.match(r"\d+(?=-[a-z])", item.id)
-    return {task_id(PurePosixPath(item.file).stem), _number(leading[0] if leading else item.id)}
+    return {derive_task_id(PurePosixPath(item.file).stem), _extract_task_number(leading[0] if leading else item.id)}
 
 
-def _number(name: str) -> str:
-    """The number in an id such as ``task-007-01``, as ``7-1``. Other ids stay as they are."""
+def _extract_task_number(name: str) -> str:
+    """Extract the number from an id, so that ``task-007-01`` gives ``7-1``. Return other ids unchanged."""
     found = re.fullmatch(r"(?:[a-z]+-)?(\d+(?:-\d+)*)", name)
     return re.sub(r"\b0+(?=\d)", "", found[1]) if found else name

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 import re
 
-from cluster.agents.policy.scrubbing import Scrubber
+from cluster.agents.policy.scrubbing import SecretScrubber
 
-BREAK = "\N{ZERO WIDTH SPACE}"
-_KEYWORD_REST = r"(?:los|ix|esolv|mplement|eopen)(?:e?[sd]?|ing)"
-_REFERENCE = r"[^\s#!]{0,200}?(?:[#!]\W{0,3}\d|://|[a-z]-\d|issue:\d|/(?:issues|work_items|pulls?)/\d)"
-_ACTIVE = re.compile(
+ZERO_WIDTH_SPACE = "\N{ZERO WIDTH SPACE}"
+_CLOSING_KEYWORD_TAIL_PATTERN = r"(?:los|ix|esolv|mplement|eopen)(?:e?[sd]?|ing)"
+_ISSUE_REFERENCE_PATTERN = r"[^\s#!]{0,200}?(?:[#!]\W{0,3}\d|://|[a-z]-\d|issue:\d|/(?:issues|work_items|pulls?)/\d)"
+_FORGE_TRIGGER_PATTERN = re.compile(
     "|".join(
         (
             # The first letter of a keyword that closes or reopens the issue after it, whatever markup is between them.
-            rf"(?<![a-z0-9])[cfri](?={_KEYWORD_REST}(?![a-z0-9])\W{{0,40}}?(?:issues?\W{{1,40}}?)?{_REFERENCE})",
+            rf"(?<![a-z0-9])[cfri](?={_CLOSING_KEYWORD_TAIL_PATTERN}(?![a-z0-9])\W{{0,40}}?(?:issues?\W{{1,40}}?)?{_ISSUE_REFERENCE_PATTERN})",
             r"(?<![a-z0-9])@(?=\S)",  # a mention, but no mail address
             r"^[^\S\n]*(?=/[a-z])",  # a quick action of GitLab, or a command for SWOOSH
             r"<(?=!--)",  # a hidden comment, such as SWOOSH's marker
@@ -28,30 +28,40 @@ _ACTIVE = re.compile(
     ),
     re.IGNORECASE | re.MULTILINE,
 )
-_EMBEDS = re.compile(r"<(?=[A-Za-z/?!])|!(?=\[)")
-"""The start of HTML, which can hide what follows, or of an image, whose address the reader's browser would fetch."""
+_HTML_OR_IMAGE_PATTERN = re.compile(r"<(?=[A-Za-z/?!])|!(?=\[)")
+"""This matches the start of HTML, which can hide the following text, or of an image, whose address the reader's
+browser would fetch.
+"""
 
 
-def inert(text: str) -> str:
-    """The text without secrets and control characters, and without anything that a forge or SWOOSH would act on.
+def sanitize_for_forge(text: str) -> str:
+    """Remove secrets and control characters from the text, and disable anything that a forge or SWOOSH would act on.
 
-    It suits titles and commit messages. Call it last, on whole lines: cutting or joining the result can form a new
-    keyword or command. Calling it twice does no harm.
+    The result suits titles and commit messages. Call this last, on whole lines: cutting or joining the result can form
+    a new keyword or command. Calling it twice does no harm.
     """
-    return _ACTIVE.sub(rf"\g<0>{BREAK}", Scrubber().scrub(text.replace(BREAK, "")))
+    return _FORGE_TRIGGER_PATTERN.sub(
+        rf"\g<0>{ZERO_WIDTH_SPACE}", SecretScrubber().scrub(text.replace(ZERO_WIDTH_SPACE, ""))
+    )
 
 
-def inert_markdown(text: str) -> str:
-    """As ``inert``, for a comment or a description. Emphasis, code and links stay; HTML and images show as text."""
-    return _EMBEDS.sub(rf"\g<0>{BREAK}", inert(text))
+def sanitize_forge_markdown(text: str) -> str:
+    """Sanitize a comment or a description like ``sanitize_for_forge``.
+
+    Keep emphasis, code and links, but make HTML and images show as text.
+    """
+    return _HTML_OR_IMAGE_PATTERN.sub(rf"\g<0>{ZERO_WIDTH_SPACE}", sanitize_for_forge(text))
 
 
-def block_quote(text: str) -> str:
-    """Markdown from somebody else as an inert quotation. A list or code block that it leaves open ends with it."""
-    return "\n".join(f"> {line}".rstrip() for line in inert_markdown(text).strip().split("\n"))
+def format_safe_block_quote(text: str) -> str:
+    """Format somebody else's Markdown as a sanitized block quote.
+
+    A list or code block that it leaves open ends with the quote.
+    """
+    return "\n".join(f"> {line}".rstrip() for line in sanitize_forge_markdown(text).strip().split("\n"))
 
 
-def code_block(text: str) -> str:
-    """The output of a program as an inert block of code, which nothing in it can end."""
+def format_safe_code_block(text: str) -> str:
+    """Format a program's output as a sanitized code block that its content cannot close."""
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])
-    return f"{fence}\n{inert(text).strip(chr(10))}\n{fence}"
+    return f"{fence}\n{sanitize_for_forge(text).strip(chr(10))}\n{fence}"

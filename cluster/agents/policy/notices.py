@@ -1,8 +1,8 @@
-"""What a driver wants the user to know, and the board does not show.
+"""Defines notices, with which a driver tells the user something that the board does not show.
 
-A driver has a list of the notices that hold now. `swoosh up` stores them with its record, and every view shows them.
-A new kind takes a member of ``NoticeKind`` and, if it is a need, a line in ``HEADINGS``. Mergers record theirs
-in the log instead, since they concern every machine; see merging/problems.py.
+Each driver keeps a list of its current notices. `swoosh up` stores them with its record, and every view shows them. A
+new kind needs a member of ``NoticeKind`` and, if it needs a person, an entry in ``HEADINGS_BY_NOTICE_KIND``. Mergers
+record their warnings in the log instead, since they concern every machine; see merging/problems.py.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from typing import NamedTuple
 
 import msgspec
 
-GRACE_MS = 60_000
-"""Drivers try again by themselves. A fault that is younger than this may be a server that is briefly away."""
+NOTICE_GRACE_PERIOD_MS = 60_000
+"""Drivers retry by themselves. A problem that has lasted less than this may be just a brief outage of a server."""
 
 
 class NoticeKind(StrEnum):
-    """The reason code of a notice."""
+    """Names the cause of a notice."""
 
     PLAN_FILE = "plan_file"
     REMOTE = "remote"
@@ -29,8 +29,8 @@ class NoticeKind(StrEnum):
     """Tasks name files that agents do not see."""
 
 
-class Heading(NamedTuple):
-    """How a notice appears under "Needs you", once it has lasted for ``after_ms``."""
+class NoticeHeading(NamedTuple):
+    """Says how a notice appears under "Needs you" once it has lasted for ``after_ms``."""
 
     label: str
     title: str
@@ -38,25 +38,25 @@ class Heading(NamedTuple):
     after_ms: int = 0
 
 
-HEADINGS: dict[str, Heading] = {
-    NoticeKind.PLAN_FILE: Heading("Plan file", "The board does not follow the plan"),
-    NoticeKind.REMOTE: Heading("Remote", "The remote cannot be used", after_ms=GRACE_MS),
-    NoticeKind.ISSUES: Heading("Issues", "Issues are not followed", after_ms=GRACE_MS),
-    NoticeKind.MACHINE: Heading("This machine", "This machine lacks resources"),
+HEADINGS_BY_NOTICE_KIND: dict[str, NoticeHeading] = {
+    NoticeKind.PLAN_FILE: NoticeHeading("Plan file", "The board does not follow the plan"),
+    NoticeKind.REMOTE: NoticeHeading("Remote", "The remote cannot be used", after_ms=NOTICE_GRACE_PERIOD_MS),
+    NoticeKind.ISSUES: NoticeHeading("Issues", "Issues are not followed", after_ms=NOTICE_GRACE_PERIOD_MS),
+    NoticeKind.MACHINE: NoticeHeading("This machine", "This machine lacks resources"),
 }
-"""The kinds that last until a person acts. The report lists all others as warnings."""
+"""These kinds of notices last until a person acts. The report lists all others as warnings."""
 
 
-class Notice(msgspec.Struct, frozen=True):
-    """One thing to tell the user.
+class UserNotice(msgspec.Struct, frozen=True):
+    """Holds one message from a driver to the user.
 
     Attributes:
-        kind: a ``NoticeKind``, or the ``Problem`` of a merger.
-        text: what has happened and what to do, in one line. It is only shown, and never compared.
-        about: tells it from others of its kind, such as a commit. The user is notified once for each.
-        detail: more lines, such as the end of a check's output.
-        command: one that helps, ready to be copied.
-        since_ms: when it was first seen. The monitor sets it, unless the driver has.
+        kind: It is a ``NoticeKind``, or a ``MergerProblem``.
+        text: It says in one line what has happened and what to do. It is only shown, and never compared.
+        about: It distinguishes notices of one kind, for example by a commit. The user is notified once for each.
+        detail: It holds more lines, such as the end of a check's output.
+        command: It is a helpful command that is ready to be copied.
+        since_ms: It is the time when the notice first appeared. The monitor sets it unless the driver has.
     """
 
     kind: str
@@ -69,5 +69,5 @@ class Notice(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> tuple[str, str | None, str | None]:
-        """Is the same as long as the cause is, also if the wording changes."""
+        """The key identifies the notice's cause, and stays the same if the wording changes."""
         return self.kind, self.about, self.task

@@ -6,35 +6,36 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
-_PART = re.compile(r"(?<![^/])\*\*(?:/|\Z)|\*+|\\.|\[[!^]?+.[^\]]*\]|.", re.DOTALL)
+_GLOB_TOKEN_PATTERN = re.compile(r"(?<![^/])\*\*(?:/|\Z)|\*+|\\.|\[[!^]?+.[^\]]*\]|.", re.DOTALL)
 
 
-def matches(patterns: Sequence[str], path: str) -> bool:
-    """Whether the patterns name this file or a folder above it.
+def matches_path_patterns(patterns: Sequence[str], path: str) -> bool:
+    """Return whether the patterns match this file or a folder above it.
 
-    The last pattern that fits decides, and one that begins with ``!`` makes an exception. Unlike in git, an exception
-    also works inside a folder that an earlier pattern names, and ``name/`` also fits a link or submodule of that name.
+    The last matching pattern decides, and one that begins with ``!`` makes an exception. Unlike in git, an exception
+    also works inside a folder that an earlier pattern matches, and ``name/`` also matches a link or submodule of that
+    name.
     """
     for pattern in reversed(patterns):
-        if _compiled(pattern.removeprefix("!")).search(path):
+        if _compile_path_pattern(pattern.removeprefix("!")).search(path):
             return not pattern.startswith("!")
     return False
 
 
-def literal(path: str) -> str:
-    """A pattern for exactly this file or folder."""
+def build_exact_path_pattern(path: str) -> str:
+    """Build a pattern that matches exactly this file or folder."""
     return "/" + re.sub(r"[\\*?\[]", r"\\\g<0>", path)
 
 
 @lru_cache(maxsize=1024)
-def _compiled(pattern: str) -> re.Pattern[str]:
+def _compile_path_pattern(pattern: str) -> re.Pattern[str]:
     pattern = pattern.strip().rstrip("/")
     start = r"\A" if "/" in pattern else r"(?:\A|/)"
-    parts = _PART.findall(pattern.removeprefix("./").removeprefix("/"))
-    return re.compile(start + "".join(map(_translated, parts)) + r"(?:/|\Z)", re.DOTALL)
+    parts = _GLOB_TOKEN_PATTERN.findall(pattern.removeprefix("./").removeprefix("/"))
+    return re.compile(start + "".join(map(_translate_glob_token, parts)) + r"(?:/|\Z)", re.DOTALL)
 
 
-def _translated(part: str) -> str:
+def _translate_glob_token(part: str) -> str:
     if part == "**/":
         return "(?:.*/)?"
     if part.startswith("*"):

@@ -1,4 +1,4 @@
-"""What a user is told when the cluster did not take a step about tasks."""
+"""Explains to the user why the cluster did not accept a step about tasks."""
 
 from __future__ import annotations
 
@@ -7,15 +7,17 @@ from swoosh.outcome import Code
 
 
 def is_chart_too_old(outcome: Outcome) -> bool:
-    """Whether a step was refused because the cluster's statechart does not know it, or one of its inputs."""
+    """Return whether a step was refused because the cluster's statechart does not know the step or one of its
+    inputs.
+    """
     return isinstance(outcome, Refused) and (
         outcome.code == Code.UNKNOWN_TRANSITION
         or (outcome.code == Code.INPUTS_INVALID and "unknown field" in str(outcome))
     )
 
 
-def why_not(outcome: Refused | Unknown) -> str:
-    """Why a step about tasks was not taken, and what to do."""
+def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
+    """Explain why a step about tasks was not accepted, and what to do."""
     if is_chart_too_old(outcome):
         return (
             "this cluster's statechart is too old for that; an admin must upgrade all nodes and then run: "

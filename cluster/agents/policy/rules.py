@@ -1,4 +1,6 @@
-"""What the options of `swoosh up` mean for a board: its rules, the number of reviewers, and waiting submissions."""
+"""Derives a board's rules, the number of reviewers and the approval of waiting submissions from the options of
+`swoosh up`.
+"""
 
 from __future__ import annotations
 
@@ -7,23 +9,30 @@ from dataclasses import dataclass
 
 from msgspec import UNSET, UnsetType, structs
 
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Budget, TaskRules, TaskState
 
 WORKERS, WORKERS_PER_REVIEWER = 3, 4
 ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
 """How long an attempt and a check may take by default."""
-NOTIFY_VARIABLE = "SWOOSH_NOTIFY"
-"""Has the URLs for notifications. They hold secrets, so no agent and no check inherits it."""
-LOWERED = "fewer approvals are needed now"
-"""The reason with which `swoosh up` approves waiting submissions after the number of approvals was lowered."""
+NOTIFY_URLS_VARIABLE = "SWOOSH_NOTIFY"
+"""This environment variable holds the URLs for notifications.
+
+They contain secrets, so no agent and no check inherits it.
+"""
+APPROVALS_LOWERED_REASON = "fewer approvals are needed now"
+"""`swoosh up` gives this reason when it approves waiting submissions after the required number of approvals was
+lowered.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class RuleOptions:
-    """The rules that the user has named. None keeps what the board has; an empty value removes a rule.
+    """Holds the rules that the user has given as options.
 
-    ``follow_ups`` differs, since 0 is a limit: None removes that limit, and unset keeps it.
+    None keeps the board's value, and an empty value removes a rule.
+
+    ``follow_ups`` differs, since 0 is a valid limit: None removes that limit, and unset keeps it.
     """
 
     base: str | None = None
@@ -38,11 +47,13 @@ class RuleOptions:
     follow_ups: int | UnsetType | None = UNSET
 
 
-def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
-    """The stored rules with the options applied. ``base`` and ``target`` are the defaults for a new board."""
+def apply_rule_options(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
+    """Return the stored rules with the options applied. ``base`` and ``target`` are the defaults for a new board."""
     protected = stored.protected if options.protected is None else tuple(dict.fromkeys(filter(None, options.protected)))
     caches = (
-        stored.caches if options.caches is None else tuple(dict.fromkeys(map(_folder, filter(None, options.caches))))
+        stored.caches
+        if options.caches is None
+        else tuple(dict.fromkeys(map(_normalize_folder_path, filter(None, options.caches))))
     )
     follow_ups = stored.follow_ups if options.follow_ups is UNSET else options.follow_ups
     return structs.replace(
@@ -55,38 +66,43 @@ def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: st
         setup=(stored.setup if options.setup is None else options.setup) or UNSET,
         protected=protected or UNSET,
         caches=caches or UNSET,
-        task_budget=_budget(options.task_budget or stored.task_budget),
-        day_budget=_budget(options.day_budget or stored.day_budget),
+        task_budget=_unset_if_empty_budget(options.task_budget or stored.task_budget),
+        day_budget=_unset_if_empty_budget(options.day_budget or stored.day_budget),
         follow_ups=UNSET if follow_ups is None else follow_ups,
     )
 
 
-def _budget(budget: Budget | UnsetType) -> Budget | UnsetType:
+def _unset_if_empty_budget(budget: Budget | UnsetType) -> Budget | UnsetType:
     return UNSET if budget == Budget() else budget
 
 
-def _folder(path: str) -> str:
-    """A folder as the board spells it: ``build`` for ``./build/``."""
+def _normalize_folder_path(path: str) -> str:
+    """Normalize a folder path as the board stores it, so that ``./build/`` becomes ``build``."""
     return path.removeprefix("./").rstrip("/")
 
 
 def is_inside_repository(path: str) -> bool:
-    """Whether a folder that the user names can be a cache. The statechart refuses all others."""
-    return not {"", ".", "..", ".git"} & set(_folder(path).lower().split("/"))
+    """Return whether the path is a folder inside the repository and outside ``.git``.
+
+    The statechart refuses any other folder as a cache.
+    """
+    return not {"", ".", "..", ".git"} & set(_normalize_folder_path(path).lower().split("/"))
 
 
-def reviewers_for(workers: int, approvals: int) -> int:
-    """How many reviewers to start: one for each approval that a task needs, and enough to keep up with the workers."""
+def compute_reviewer_count(workers: int, approvals: int) -> int:
+    """Return how many reviewers to start: one for each approval that a task needs, and enough to keep up with the
+    workers.
+    """
     return max(approvals, -(-workers // WORKERS_PER_REVIEWER)) if approvals else 0
 
 
-def approved_enough(board: Seen, approvals: int, revoked: Collection[str] = ()) -> list[str]:
-    """The waiting submissions that have enough approvals, now that only this many are needed.
+def find_sufficiently_approved_tasks(board: BoardSnapshot, approvals: int, revoked: Collection[str] = ()) -> list[str]:
+    """List the waiting submissions that have enough approvals, now that only this many are needed.
 
-    The approval of a revoked key does not count. A held submission is never among them: a person must look at it.
+    The approval of a revoked key does not count. A held submission is never listed, because a person must look at it.
     """
     return [
         name
-        for name in board.in_state(TaskState.DONE)
+        for name in board.list_in_states(TaskState.DONE)
         if not board.tasks[name].holds and len(board.tasks[name].verdicts.keys() - set(revoked)) >= approvals
     ]

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from swoosh.state import AgentRequest, AttemptCause
+from swoosh.state import AgentInputRequest, AttemptCause
 
 
-class Stop(Enum):
-    """Why a command is no longer running."""
+class CommandEndCause(Enum):
+    """Says why a command is no longer running."""
 
     EXITED = auto()
     SIGNAL = auto()
@@ -20,38 +20,40 @@ class Stop(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Exit:
-    """How a command ended, and after how many seconds. ``code`` is its exit code, or the number of the signal."""
+class CommandExit:
+    """Records how a command ended, and after how many seconds. ``code`` is its exit code, or the number of the
+    signal.
+    """
 
-    stop: Stop
+    stop: CommandEndCause
     code: int
     seconds: float
 
     @property
     def succeeded(self) -> bool:
-        """Whether it ended by itself, with exit code 0."""
-        return self.stop is Stop.EXITED and self.code == 0
+        """Return whether the command ended by itself with exit code 0."""
+        return self.stop is CommandEndCause.EXITED and self.code == 0
 
     def __str__(self) -> str:
-        """What happened, as the rest of a sentence that begins with "it"."""
+        """Describe the exit as the rest of a sentence that begins with "it"."""
         took = f"{self.seconds / 60:.0f} minutes" if self.seconds >= 120 else f"{self.seconds:.0f} seconds"
         match self.stop:
-            case Stop.EXITED:
+            case CommandEndCause.EXITED:
                 return f"ended with exit code {self.code}"
-            case Stop.SIGNAL:
+            case CommandEndCause.SIGNAL:
                 return f"was ended by signal {self.code}"
-            case Stop.TIMEOUT:
+            case CommandEndCause.TIMEOUT:
                 return f"was stopped after {took}"
-            case Stop.SILENCE:
+            case CommandEndCause.SILENCE:
                 return f"went silent and was stopped after {took}"
 
 
 @dataclass(frozen=True, slots=True)
-class Unavailability:
-    """Why an agent cannot work now, whatever the task.
+class AgentUnavailability:
+    """Says why an agent cannot work now, regardless of the task.
 
-    ``message`` says what happened and what the user can do. ``until_ms`` (since 1970) is when a limit resets, if the
-    agent said so.
+    ``message`` says what happened and what the user can do. ``until_ms`` is the Unix time at which a limit resets, if
+    the agent reported one.
     """
 
     cause: AttemptCause
@@ -60,31 +62,31 @@ class Unavailability:
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
-    """One finished run of an agent's command.
+class FinishedAgentRun:
+    """Describes one finished run of an agent's command.
 
     Attributes:
-        reply: the agent's final message, without its tool calls and their output. For a plain command, the end of what
-            it printed. It is not cleaned yet.
-        conversational: the program answers in words, so an exit code alone is no verdict.
-        error: an error with which the agent's own events say it ended, whatever its exit code.
-        unavailable: the run ended with a login error, a limit or an outage. An error from which the agent recovered
-            does not count. For a plain command, its last lines have a known message of that kind.
-        structured: ``error`` and ``unavailable`` come from the agent's events, and are no guess from its text.
-        unanswered: the request for which the program still waited when its time was up.
-        denied: each command that the agent was not permitted to run, in one line, and as often as it has tried.
+        reply: It is the agent's final message, without its tool calls and their output. For a plain command, it is
+        the end of the output. It is not cleaned yet.
+        conversational: The program answers in words, so an exit code alone is no verdict.
+        error: It is the final error that the agent's own events report, regardless of its exit code.
+        unavailable: The run ended with a login error, a limit or an outage. An error from which the agent recovered
+        does not count. For a plain command, its last lines have a known message of that kind.
+        structured: ``error`` and ``unavailable`` come from the agent's events, and are not guessed from its text.
+        unanswered: The program was still waiting for an answer to this request when its time was up.
+        denied: It lists each command that the agent was not permitted to run, on one line and once per try.
     """
 
-    exit: Exit
+    exit: CommandExit
     reply: str
     conversational: bool = False
     error: str | None = None
-    unavailable: Unavailability | None = None
+    unavailable: AgentUnavailability | None = None
     structured: bool = False
-    unanswered: AgentRequest | None = None
+    unanswered: AgentInputRequest | None = None
     denied: tuple[str, ...] = ()
 
     @property
     def succeeded(self) -> bool:
-        """Whether neither its exit code nor its events report an error."""
+        """Return whether neither the exit code nor the agent's events report an error."""
         return self.exit.succeeded and self.error is None

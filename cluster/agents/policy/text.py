@@ -1,7 +1,7 @@
 """Makes text from users, agents and programs safe for the board, for terminals and for commit messages.
 
-A project is quarantined when a secret reaches its log, so nothing that a program printed is sent before the built-in
-policy has looked at it.
+A project is quarantined when a secret reaches its log, so no program output is sent before it has been scanned with the
+built-in policy.
 """
 
 from __future__ import annotations
@@ -13,73 +13,85 @@ from functools import cache
 
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 LINES, CHARS = 12, 1_000
-LINE_CHARS = 160
-SHORT = 10
-"""How many digits of a commit are enough to name it."""
-_ESCAPES = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
-"""Colours, cursor movements and window titles (ECMA-48)."""
+SHORT_LINE_CHARS_MAX = 160
+SHORT_COMMIT_DIGITS = 10
+"""This many digits of a commit hash are enough to identify it."""
+_TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
+"""This matches the escape sequences for colours, cursor movements and window titles (ECMA-48)."""
 
 
 @cache
-def scanner() -> Scanner:
-    """Finds secrets by the built-in policy."""
+def get_secret_scanner() -> Scanner:
+    """Return the scanner that finds secrets with the built-in policy."""
     return Scanner(BUILT_IN)
 
 
-def as_shown(text: str) -> str:
-    """The text as a terminal would show it: without colours, and without what a carriage return has overwritten."""
-    return "\n".join(line.rstrip("\r").rpartition("\r")[2].rstrip() for line in _ESCAPES.sub("", text).split("\n"))
+def strip_terminal_effects(text: str) -> str:
+    """Return the text as a terminal would show it, without colours and without text that a carriage return has
+    overwritten.
+    """
+    return "\n".join(
+        line.rstrip("\r").rpartition("\r")[2].rstrip() for line in _TERMINAL_ESCAPE_PATTERN.sub("", text).split("\n")
+    )
 
 
-def clean(text: str) -> str:
-    """The text as a terminal would show it, without blank lines, control characters and secrets. The log accepts it."""
-    shown = as_shown(text).split("\n")
-    return scanner().redact_text(unicodedata.normalize("NFC", legible("\n".join(filter(None, shown)))))
+def sanitize_text(text: str) -> str:
+    """Return the text as a terminal would show it, without blank lines, control characters and secrets.
+
+    The log accepts the result.
+    """
+    shown = strip_terminal_effects(text).split("\n")
+    return get_secret_scanner().redact_text(
+        unicodedata.normalize("NFC", replace_unprintable("\n".join(filter(None, shown))))
+    )
 
 
-def tail(output: str, lines: int = LINES, chars: int = CHARS) -> str:
-    """The last lines of a program's output, cleaned. Programs say at the end what went wrong."""
-    return "\n".join(clean(output).split("\n")[-lines:])[-chars:].strip()
+def sanitize_tail(output: str, lines: int = LINES, chars: int = CHARS) -> str:
+    """Return the sanitized last lines of a program's output, since programs report their errors at the end."""
+    return "\n".join(sanitize_text(output).split("\n")[-lines:])[-chars:].strip()
 
 
-def head(text: str, chars: int = CHARS) -> str:
-    """The beginning of a text, cleaned. People and agents say first what matters most."""
-    return clean(text)[:chars].strip()
+def sanitize_head(text: str, chars: int = CHARS) -> str:
+    """Return the sanitized beginning of a text, since people and agents put the most important part first."""
+    return sanitize_text(text)[:chars].strip()
 
 
-def one_line(text: str) -> str:
-    """The text without line ends and control characters, so that it cannot pass for a line of ours."""
+def to_one_line(text: str) -> str:
+    """Remove line ends and control characters from the text, so that it cannot pass for a line of ours."""
     if text.isprintable():  # nearly all text is, and a large board has thousands of lines
         return " ".join(text.split())
-    return legible(" ".join(_ESCAPES.sub("", text).split()))
+    return replace_unprintable(" ".join(_TERMINAL_ESCAPE_PATTERN.sub("", text).split()))
 
 
-def short_line(text: str, chars: int = LINE_CHARS) -> str:
-    """As ``one_line``, with the middle of a long text left out."""
-    line = one_line(text)
+def to_short_line(text: str, chars: int = SHORT_LINE_CHARS_MAX) -> str:
+    """Convert the text to one line like ``to_one_line``, and leave out the middle if it is longer than ``chars``."""
+    line = to_one_line(text)
     return line if len(line) <= chars else f"{line[: chars // 2 - 2]} … {line[1 - chars // 2 :]}"
 
 
-def listed(names: Sequence[str], most: int = 30) -> str:
-    """The names with commas between them. Of a long list, the first ones and how many more there are."""
+def format_name_list(names: Sequence[str], most: int = 30) -> str:
+    """Join the names with commas. For a long list, give the first ``most`` and say how many more there are."""
     more = len(names) - most
     return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")
 
 
-def named_files(paths: Sequence[str], most: int = 10) -> str:
-    """The first of these paths, each on one line and shortened, for a message."""
-    return listed([short_line(path) for path in paths], most)
+def format_path_list(paths: Sequence[str], most: int = 10) -> str:
+    """Format the first of these paths as a list for a message. Each path is shortened and has no line breaks."""
+    return format_name_list([to_short_line(path) for path in paths], most)
 
 
-def quoted(text: str, chars: int | None = None) -> str:
-    """The text, or its first characters, with a mark before each line, whatever ends the lines."""
+def format_as_quotation(text: str, chars: int | None = None) -> str:
+    """Put a quote mark before each line of the text, whatever its line ends are.
+
+    With ``chars``, truncate the text first.
+    """
     cut = text if chars is None or len(text) <= chars else f"{text[:chars]}…"
-    return "\n".join(f"> {legible(line)}".rstrip() for line in cut.splitlines() or [""])
+    return "\n".join(f"> {replace_unprintable(line)}".rstrip() for line in cut.splitlines() or [""])
 
 
-def counted(count: int, noun: str) -> str:
-    """Such as ``1 task`` or ``2 tasks``."""
+def format_count_with_noun(count: int, noun: str) -> str:
+    """Format a count with its noun, such as ``1 task`` or ``2 tasks``."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"

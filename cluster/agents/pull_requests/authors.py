@@ -17,15 +17,15 @@ from swoosh.state import PullState
 
 
 async def is_from_stranger(forge: Forge, pull: ForgePull) -> bool:
-    """Whether somebody without rights has opened a request, and nobody with rights has merged it."""
+    """Return whether somebody without rights opened the pull request, and nobody with rights has merged it."""
     with suppress(Forbidden):  # a token for an earlier release needed no right to ask
         if pull.state != PullState.MERGED and not await forge.has_rights(pull.author):
             return pull.author != (await forge.repository()).user
     return False
 
 
-async def close_with_notice(forge: Forge, pull: ForgePull, notice: description.Notice) -> None:
-    """Close a request that is not its task's, and say why if the token may comment."""
+async def close_with_notice(forge: Forge, pull: ForgePull, notice: description.PullNotice) -> None:
+    """Close a pull request that does not belong to its task, and explain why in a comment if the token may comment."""
     if pull.state == PullState.OPEN:
         await forge.close_pull(pull.number)
         with suppress(Forbidden):

@@ -10,27 +10,27 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.warnings import MergerWarnings
-from cluster.agents.policy.commits.model import Change
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import TARGET, Target, merged_tasks
-from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work
-from cluster.agents.policy.text import listed
-from cluster.agents.pull_requests.trials import delivered_change
+from cluster.agents.policy.commits.model import CommitChange
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState, list_tasks_merged_by
+from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work
+from cluster.agents.policy.text import format_name_list
+from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.client import Board
 from swoosh.state import BoardTask, MergeQueue, MergeWarning, TaskRules
 
-_TASKS_NAMED = 10
+_LISTED_TASKS_MAX = 10
 
 
-class BaseBranch:
-    """The base branch on the remote, as one helper reads it."""
+class BaseBranchTracker:
+    """Reads the base branch on the remote for one helper, and keeps the target at it."""
 
     def __init__(self, board: Board, repository: MergeRepository, warnings: MergerWarnings) -> None:
         self._board, self._repository, self._warnings = board, repository, warnings
-        self._left: Target | None = None
+        self._left: TargetBranchState | None = None
         """The branches when the target could not follow."""
 
-    async def sync(self) -> Target:
+    async def sync(self) -> TargetBranchState:
         """Move the project's own target to the base branch, and return that branch as the target of pull requests.
 
         Raises:
@@ -38,17 +38,17 @@ class BaseBranch:
             Unavailable: no node answered in time.
         """
         board, queue = await self._board.read_with_queue()
-        rules, branch = board.rules, board.rules.target or TARGET
+        rules, branch = board.rules, board.rules.target or DEFAULT_TARGET_BRANCH
         tips = await self._repository.tips(branch, rules.base) if rules.base else {}
         if rules.base not in tips:
             lacks = (
                 f"{self._repository.location} has no branch {rules.base}" if rules.base else "the rules name no branch"
             )
             raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
-        target = Target(branch, tips.get(branch, ""), tips[rules.base], rules)
+        target = TargetBranchState(branch, tips.get(branch, ""), tips[rules.base], rules)
         if rules.delivery and target != self._left:
-            await self._follow(target, queue)
-        return Target(rules.base, target.base_tip, target.base_tip, rules)
+            await self._move_target_to_base(target, queue)
+        return TargetBranchState(rules.base, target.base_tip, target.base_tip, rules)
 
     async def is_on_base_branch(self, name: str, task: BoardTask) -> bool:
         """Return whether the base branch has the change of a task's open pull request, however it got there.
@@ -59,11 +59,11 @@ class BaseBranch:
         """
         return task.is_delivered and await contains_delivered_change(self._repository, await self.sync(), name, task)
 
-    async def _follow(self, target: Target, queue: MergeQueue) -> None:
+    async def _move_target_to_base(self, target: TargetBranchState, queue: MergeQueue) -> None:
         repository, tip = self._repository, target.base_tip
         try:
             if target.tip != tip and not (
-                await self._may_move(target, queue) and await repository.move(target.branch, tip, target.tip)
+                await self._may_move_target(target, queue) and await repository.move(target.branch, tip, target.tip)
             ):
                 return
         except RemoteUnavailable:
@@ -71,43 +71,48 @@ class BaseBranch:
         except RepositoryError as error:
             self._left = target
             why = f"{target.branch} cannot follow {target.rules.base}: {error}"
-            self._warnings.warn(MergeWarning(Problem.TARGET_BEHIND, why))
+            self._warnings.warn(MergeWarning(MergerProblem.TARGET_BEHIND, why))
             return
-        self._warnings.clear(Problem.TARGET_AHEAD)
-        self._warnings.clear(Problem.TARGET_BEHIND)
+        self._warnings.clear(MergerProblem.TARGET_AHEAD)
+        self._warnings.clear(MergerProblem.TARGET_BEHIND)
         if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
             await repository.pin_target(tip)
             await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
 
-    async def _may_move(self, target: Target, queue: MergeQueue) -> bool:
-        """Whether the target has nothing of its own. It may have commits that the base branch has dropped."""
+    async def _may_move_target(self, target: TargetBranchState, queue: MergeQueue) -> bool:
+        """Return whether the target has no work of its own, and warn if it has.
+
+        It may have commits that the base branch has dropped.
+        """
         if not target.tip:
             return True
         own = await self._repository.history(target.tip, without=[target.base_tip], first_parent=False)
-        tasks, base = merged_tasks(own), target.rules.base
-        is_untouched = (target.branch, target.tip) == (TARGET, queue.commit)
+        tasks, base = list_tasks_merged_by(own), target.rules.base
+        is_untouched = (target.branch, target.tip) == (DEFAULT_TARGET_BRANCH, queue.commit)
         if not own or (is_untouched and not tasks and all(each.id not in queue.foreign for each in own)):
             return True
         self._left = target
-        what = f"the work on {listed(tasks, _TASKS_NAMED)}" if tasks else "commits"
+        what = f"the work on {format_name_list(tasks, _LISTED_TASKS_MAX)}" if tasks else "commits"
         text = f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}"
         advice = f"Merge {target.branch} into it at the forge, or give that up: swoosh target reset {base}"
-        self._warnings.warn(MergeWarning(Problem.TARGET_AHEAD, text, advice, commit=target.tip))
+        self._warnings.warn(MergeWarning(MergerProblem.TARGET_AHEAD, text, advice, commit=target.tip))
         return False
 
 
-async def contains_delivered_change(repository: MergeRepository, base: Target, name: str, task: BoardTask) -> bool:
+async def contains_delivered_change(
+    repository: MergeRepository, base: TargetBranchState, name: str, task: BoardTask
+) -> bool:
     """Return whether ``base`` has all of a task's delivered change. An empty change never counts."""
-    work = delivered_work(name, task)
+    work = get_delivered_work(name, task)
     if not await repository.fetch_if_missing(work.head, task_branch(name)):
         return False
-    change = await delivered_change(repository, work, base.tip)
+    change = await find_delivered_change(repository, work, base.tip)
     if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
         return False
     return await contains_change(repository, base.tip, change, base.rules)
 
 
-async def contains_change(repository: MergeRepository, commit: str, change: Change, rules: TaskRules) -> bool:
+async def contains_change(repository: MergeRepository, commit: str, change: CommitChange, rules: TaskRules) -> bool:
     """Return whether a commit has all of a change, so that applying the change again does nothing."""
     again = await repository.apply(commit, change, rules, runs_tools=False)
     return not isinstance(again, MergeConflict) and again.tree == await repository.tree(commit)

@@ -14,17 +14,19 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueSnapshot
-from cluster.agents.policy.merging.target import Target
-from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
+from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Dependency, PullState
 
-EMPTY_SECONDS = 55.0
-"""How long an open request must have changed nothing. A forge moves the base branch before it shows a merge."""
+EMPTY_PULL_GRACE_SECONDS = 55.0
+"""An open pull request counts as empty only after it has changed nothing for this long, because a forge moves the
+base branch before it reports a merge.
+"""
 
 
-class PullConflicts:
-    """Examines the delivered submissions of one project."""
+class PullConflictDetector:
+    """Finds the open pull requests of one project that conflict with the base branch or have become empty."""
 
     def __init__(self, forge: Forge, repository: MergeRepository, batches: BatchTester, clock: Clock) -> None:
         self._forge, self._repository, self._batches, self._clock = forge, repository, batches, clock
@@ -34,80 +36,95 @@ class PullConflicts:
         self._empty: dict[str, tuple[str, float]] = {}
         """For each task whose open request would change nothing: its last pushed commit, and since when."""
 
-    async def base_moved(self, target: Target) -> None:
+    async def invalidate_for_new_base(self, target: TargetBranchState) -> None:
         """Forget the results that may not hold for this commit of the base branch."""
         if self._fitting and self._tip and self._tip != target.tip:
             changed = frozenset(await self._repository.changed_files(self._tip, target.tip))
-            touched = changed | _folders(changed)
+            touched = changed | _collect_parent_folders(changed)
             self._fitting = {
                 name: (commit, files)
                 for name, (commit, files) in self._fitting.items()
-                if files and files.isdisjoint(touched) and changed.isdisjoint(_folders(files))
+                if files and files.isdisjoint(touched) and changed.isdisjoint(_collect_parent_folders(files))
             }
         self._tip = target.tip
 
-    async def has_conflict(self, snapshot: QueueSnapshot, target: Target, name: str) -> bool:
-        """Whether the forge cannot merge the request of a delivered task."""
+    async def has_conflict(self, snapshot: QueueSnapshot, target: TargetBranchState, name: str) -> bool:
+        """Return whether the forge cannot merge the pull request of a delivered task."""
         record = snapshot.waiting[name].pull_request
         assert record, "the task is delivered"
-        if name in self._fitting and self._fitting[name][0] == record.pushed:
+        if name in self._fitting and self._fitting[name][0] == record.last_pushed_commit:
             return False
         commit, since = self._empty.pop(name, (None, 0.0))
-        merged = await self._merge(snapshot, target, name, record.pushed)
-        files = await self._files(target, merged)
+        merged = await self._merge_like_forge(snapshot, target, name, record.last_pushed_commit)
+        files = await self._list_merged_files(target, merged)
         is_in_base = isinstance(merged, TrialMerge) and not files
         if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
-            head = await self._head(record.number, target)
-            merged = await self._merge(snapshot, target, name, head) if head else None
-            files = await self._files(target, merged)
+            head = await self._fetch_open_pull_head(record.number, target)
+            merged = await self._merge_like_forge(snapshot, target, name, head) if head else None
+            files = await self._list_merged_files(target, merged)
         if isinstance(merged, MergeConflict):
             return True
         if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
-            self._empty[name] = record.pushed, since if commit == record.pushed else self._clock.monotonic()
+            self._empty[name] = (
+                record.last_pushed_commit,
+                since if commit == record.last_pushed_commit else self._clock.monotonic(),
+            )
         else:
-            self._fitting[name] = record.pushed, files
+            self._fitting[name] = record.last_pushed_commit, files
         return False
 
-    def is_empty(self, name: str, task: BoardTask) -> bool:
-        """Whether ``has_conflict`` has found for a while that the base branch has all changes of the open request."""
+    def is_pull_empty(self, name: str, task: BoardTask) -> bool:
+        """Return whether ``has_conflict`` has found for long enough that the base branch already has all changes of
+        the open pull request.
+        """
         if not (task.is_delivered and task.pull_request and name in self._empty):
             return False
         commit, since = self._empty[name]
-        return commit == task.pull_request.pushed and self._clock.monotonic() >= since + EMPTY_SECONDS
+        return (
+            commit == task.pull_request.last_pushed_commit
+            and self._clock.monotonic() >= since + EMPTY_PULL_GRACE_SECONDS
+        )
 
-    async def may_be_merged(self, snapshot: QueueSnapshot, name: str) -> bool:
-        """Whether the forge has merged a later request that includes this task's work, and the log lacks that yet."""
+    async def may_be_merged_via_dependent(self, snapshot: QueueSnapshot, name: str) -> bool:
+        """Return whether the forge has merged a later pull request that includes this task's work, and the log does
+        not record that yet.
+        """
         included = Dependency(name, snapshot.waiting[name].commit)
         for task in snapshot.board.tasks.values():
-            if (record := task.open_pull_request) and included in recorded_dependencies(task):
+            if (record := task.open_pull_request) and included in get_recorded_dependencies(task):
                 with suppress(NotFound):
                     if (await self._forge.pull(record.number)).state == PullState.MERGED:
                         return True
         return False
 
-    async def _files(self, target: Target, merged: TrialMerge | MergeConflict | None) -> frozenset[str]:
-        """The files that a merge changes, if it has succeeded."""
+    async def _list_merged_files(
+        self, target: TargetBranchState, merged: TrialMerge | MergeConflict | None
+    ) -> frozenset[str]:
+        """Return the files that a trial merge changes, or none if it has failed."""
         if not isinstance(merged, TrialMerge):
             return frozenset()
         return frozenset(await self._repository.changed_files(target.tip, merged.commit))
 
-    async def _merge(
-        self, snapshot: QueueSnapshot, target: Target, name: str, commit: str
+    async def _merge_like_forge(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str
     ) -> TrialMerge | MergeConflict | None:
-        """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""
+        """Try the merge as a forge would, which treats concurrent changelog entries as a conflict.
+
+        Return None if the commit is missing.
+        """
         if not await self._repository.fetch_if_missing(commit, task_branch(name)):
             return None
         merged = await self._batches.merge(target.tip, commit, snapshot)
         return MergeConflict(merged.resolved) if isinstance(merged, TrialMerge) and merged.resolved else merged
 
-    async def _head(self, number: int, target: Target) -> str | None:
-        """The newest commit of a request that is still open for the base branch."""
+    async def _fetch_open_pull_head(self, number: int, target: TargetBranchState) -> str | None:
+        """Return the newest commit of a pull request if it is still open for the base branch, and otherwise None."""
         with suppress(NotFound):
             pull = await self._forge.pull(number)
             return pull.head if (pull.state, pull.base) == (PullState.OPEN, target.rules.base) else None
         return None
 
 
-def _folders(files: Iterable[str]) -> set[str]:
-    """The folders above these files. A file conflicts with a folder of the same name."""
+def _collect_parent_folders(files: Iterable[str]) -> set[str]:
+    """Collect the folders that contain these files. A file conflicts with a folder of the same name."""
     return {path[:at] for path in files for at, character in enumerate(path) if character == "/"}

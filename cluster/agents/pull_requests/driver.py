@@ -13,28 +13,33 @@ from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import Target
-from cluster.agents.pull_requests.base_branch import BaseBranch
-from cluster.agents.pull_requests.deliveries import Deliveries
-from cluster.agents.pull_requests.log import PullLog
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.pull_requests.base_branch import BaseBranchTracker
+from cluster.agents.pull_requests.deliveries import PullDeliverer
+from cluster.agents.pull_requests.log import PullRecorder
 from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.watcher import PullWatcher
 from cluster.runtime.clock import Clock
 from swoosh.state import TaskState
 
 PULL_REQUEST_WARNINGS = (
-    *(Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
-    *blockers.CODES,
-    *(Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED),
+    *(
+        MergerProblem.TARGET_AHEAD,
+        MergerProblem.TARGET_BEHIND,
+        MergerProblem.FORGE_UNAVAILABLE,
+        MergerProblem.PULL_REQUEST_ERROR,
+    ),
+    *blockers.BLOCKER_WARNING_CODES,
+    *(MergerProblem.NOT_REBUILT, MergerProblem.REBUILD_REFUSED, MergerProblem.DEPENDENCY_UNMERGED),
 )
 """These warnings apply only while the project delivers pull requests."""
 
 
-class _BaseRead(NamedTuple):
+class _CachedBaseBranch(NamedTuple):
     """Holds the base branch as it was last read, how many tasks were merged then, and the time."""
 
-    base: Target
+    base: TargetBranchState
     merges: int
     at: float
 
@@ -47,7 +52,7 @@ class PullRequestDriver:
         board: MergerBoard,
         forge: Forge,
         repository: MergeRepository,
-        base_branch: BaseBranch,
+        base_branch: BaseBranchTracker,
         log: MergerLog,
         batches: BatchTester,
         checks: CheckRecorder,
@@ -56,10 +61,10 @@ class PullRequestDriver:
         clock: Clock,
     ) -> None:
         self._base_branch, self._notes, self._clock = base_branch, notes, clock
-        pulls = PullLog(board, clock)
-        self._deliveries = Deliveries(forge, repository, log, pulls, batches, checks, messages, notes, clock)
+        pulls = PullRecorder(board, clock)
+        self._deliveries = PullDeliverer(forge, repository, log, pulls, batches, checks, messages, notes, clock)
         self.watcher = PullWatcher(board, forge, repository, base_branch, pulls, messages, notes, clock)
-        self._last_read: _BaseRead | None = None
+        self._last_read: _CachedBaseBranch | None = None
 
     def forget_base_branch(self) -> None:
         """Make the next step read the base branch again."""
@@ -70,15 +75,15 @@ class PullRequestDriver:
 
         The remote is read only for a submission that is due, after a merge, and once a minute.
         """
-        merges, now, last = snapshot.board.count_in(TaskState.MERGED), self._clock.monotonic(), self._last_read
+        merges, now, last = snapshot.board.count_in_states(TaskState.MERGED), self._clock.monotonic(), self._last_read
         is_current = (
             last and (last.base.rules, last.merges) == (snapshot.rules, merges) and now < last.at + REMOTE_POLL_SECONDS
         )
-        if not (last and is_current) or self._deliveries.are_due(snapshot):
-            last = self._last_read = _BaseRead(await self._base_branch.sync(), merges, now)
+        if not (last and is_current) or self._deliveries.has_due_deliveries(snapshot):
+            last = self._last_read = _CachedBaseBranch(await self._base_branch.sync(), merges, now)
         if last.base.rules != snapshot.rules:
             return PassOutcome.CHANGED
         progress = await self._deliveries.advance(snapshot, last.base)
-        if progress is PassOutcome.NOTHING and not self._deliveries.are_due(snapshot):
+        if progress is PassOutcome.NOTHING and not self._deliveries.has_due_deliveries(snapshot):
             self._notes.forget_printed_delays()
         return progress

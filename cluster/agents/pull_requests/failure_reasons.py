@@ -1,4 +1,4 @@
-"""Says why work does not fit into a pull request, so that the next attempt can mend it."""
+"""Explains why work cannot go into a pull request, so that the next attempt can fix it."""
 
 from __future__ import annotations
 
@@ -6,47 +6,62 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.merge_queue.failure_reasons import explain_file_conflict
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueSnapshot
-from cluster.agents.policy.merging.target import Target, began_on
-from cluster.agents.policy.tasks.unmerged_dependencies import included_work, is_start, unmerged_dependencies
-from cluster.agents.policy.text import SHORT, named_files
-from cluster.agents.pull_requests.policy.delivery import OwnConflict, PeoplesWork
-from cluster.agents.pull_requests.trials import delivered_change
+from cluster.agents.policy.merging.target import TargetBranchState, find_latest_attempt_base
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    is_start_commit,
+    list_delivered_dependency_work,
+    list_unmerged_dependencies,
+)
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_path_list
+from cluster.agents.pull_requests.policy.delivery import HumanCommitObstacle, OwnConflict
+from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.state import BoardTask, ConflictCause, ConflictSource
 
 
-async def dropped_base(repository: MergeRepository, task: BoardTask, target: Target) -> ConflictReport | None:
-    """The conflict of a submission that would bring commits with it which the base branch lacks."""
-    base = began_on(task)
+async def find_dropped_base_conflict(
+    repository: MergeRepository, task: BoardTask, target: TargetBranchState
+) -> ConflictReport | None:
+    """Return a conflict report if the submission builds on commits that the base branch lacks, and otherwise None."""
+    base = find_latest_attempt_base(task)
     if not (base and await repository.fetch_if_missing(base)):
         return None
     lacking = await repository.read_commits(
         await repository.find_merge_bases_outside(task.commit, [base], [target.tip])
     )
-    if all(map(is_start, lacking)):
+    if all(map(is_start_commit, lacking)):
         return None
     reason = (
-        f"it builds on commits that {target.branch} in {repository.location} lacks, up to {base[:SHORT]}; "
+        f"it builds on commits that {target.branch} in {repository.location} lacks, "
+        f"up to {base[:SHORT_COMMIT_DIGITS]}; "
         "the next attempt leaves them out"
     )
     return ConflictReport(ConflictSource(ConflictCause.DROPPED_BASE, base), reason)
 
 
-async def conflict_report(
-    repository: MergeRepository, snapshot: QueueSnapshot, target: Target, name: str, obstacle: OwnConflict | PeoplesWork
+async def build_conflict_report(
+    repository: MergeRepository,
+    snapshot: QueueSnapshot,
+    target: TargetBranchState,
+    name: str,
+    obstacle: OwnConflict | HumanCommitObstacle,
 ) -> ConflictReport:
-    """What the work conflicts with: commits of people, a dependency, or the base branch."""
-    if isinstance(obstacle, PeoplesWork) or not obstacle.files:
+    """Report whether the work conflicts with commits that people have pushed, with a dependency, or with the base
+    branch.
+    """
+    if isinstance(obstacle, HumanCommitObstacle) or not obstacle.files:
         reason = (
-            f"people have pushed commits to its pull request, such as {obstacle.commit[:SHORT]} on {task_branch(name)},"
+            "people have pushed commits to its pull request, "
+            f"such as {obstacle.commit[:SHORT_COMMIT_DIGITS]} on {task_branch(name)},"
             " and the work lacks them; the next attempt begins with both, and must keep what both want"
         )
         return ConflictReport(ConflictSource(ConflictCause.PUSHED_COMMITS, obstacle.commit), reason)
     tasks = snapshot.board.tasks
-    for work in reversed(included_work(unmerged_dependencies(name, tasks), tasks)):
-        change = await delivered_change(repository, work, target.tip)
+    for work in reversed(list_delivered_dependency_work(list_unmerged_dependencies(name, tasks), tasks)):
+        change = await find_delivered_change(repository, work, target.tip)
         if change.before and {*obstacle.files} & {*await repository.changed_files(change.before, change.after)}:
             reason = (
-                f"the work conflicts in {named_files(obstacle.files)} with the newest work on {work.task}, which it "
+                f"the work conflicts in {format_path_list(obstacle.files)} with the newest work on {work.task}, "
+                "which it "
                 "depends on; the next attempt begins with these conflicts marked, and must keep what both sides want"
             )
             return ConflictReport(ConflictSource(ConflictCause.FILES, work.head), reason, obstacle.files)

@@ -1,6 +1,7 @@
-"""Compares what a forge has merged with what SWOOSH had delivered, and reports that.
+"""Compares the commits that a forge has merged with those that SWOOSH delivered, and reports the result to the board.
 
-No forge says how it has rewritten the commits. So the change is applied again: where it is whole, that does nothing.
+No forge says how it has rewritten the commits. So the change is applied again, which has no effect if all of it was
+merged.
 """
 
 from __future__ import annotations
@@ -15,35 +16,37 @@ from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.log import RecordOutcome
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.warnings import MergerWarnings
-from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.policy.commits.delivery_trailer import trailer_in
-from cluster.agents.policy.commits.model import Change
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import Target
-from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work, recorded_dependencies
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
+from cluster.agents.policy.commits.model import CommitChange
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work, get_recorded_dependencies
 from cluster.agents.pull_requests.base_branch import contains_change
-from cluster.agents.pull_requests.log import PullLog
+from cluster.agents.pull_requests.log import PullRecorder
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.decision import Record
-from cluster.agents.pull_requests.policy.delivery import Arrival, Remainder
-from cluster.agents.pull_requests.trials import delivered_change
+from cluster.agents.pull_requests.policy.decision import RecordDelivery
+from cluster.agents.pull_requests.policy.delivery import MergeCompleteness, ReapplyResult
+from cluster.agents.pull_requests.trials import find_delivered_change
 from swoosh.state import BoardTask, MergeWarning, PullContent, PullState, TaskState
 
-_COMMITS_READ = 100
-"""Among how many of the newest commits of a request that of SWOOSH is looked for."""
+_COMMITS_SEARCHED_MAX = 100
+"""SWOOSH's commit is looked for among this many of the newest commits of a pull request."""
 
 
-class PullMerges:
-    """Examines merged requests for one helper. Every method may raise ``RepositoryError``.
+class MergedPullReporter:
+    """Examines merged pull requests for one helper, and reports them to the board.
+
+    Every method may raise ``RepositoryError``.
 
     Args:
-        is_base: says whether an open request goes to a branch.
+        is_base: says whether a branch is the base of an open pull request.
     """
 
     def __init__(
         self,
         repository: MergeRepository,
-        log: PullLog,
+        log: PullRecorder,
         messages: MergeMessageWriter,
         warnings: MergerWarnings,
         is_base: Callable[[str], bool],
@@ -51,81 +54,97 @@ class PullMerges:
         self._repository, self._log, self._messages, self._warnings = repository, log, messages, warnings
         self._is_base = is_base
 
-    async def report(self, name: str, task: BoardTask, pull: ForgePull, base: Target, merged: str) -> None:
-        """Tell the board what has become of a task whose request the forge has merged in the commit ``merged``."""
+    async def report_merged_pull(
+        self, name: str, task: BoardTask, pull: ForgePull, base: TargetBranchState, merged: str
+    ) -> None:
+        """Record the outcome for a task whose pull request the forge has merged in the commit ``merged``."""
         record, is_shown = task.pull_request, await self._repository.contains(base.tip, merged)
         assert record, "it is followed"
-        found = await self._arrival(name, task, pull, base, merged if is_shown else None)
-        if found is Arrival.MISSING:
-            reason = delivery.why_missing(pull, base.branch, has_merge=is_shown)
-            if await self._log.merge_missed(name, pull.number, reason) is not RecordOutcome.UNSUPPORTED:
+        found = await self._determine_merge_completeness(name, task, pull, base, merged if is_shown else None)
+        if found is MergeCompleteness.MISSING:
+            reason = delivery.explain_missing_change(pull, base.branch, has_merge=is_shown)
+            if await self._log.record_missing_change(name, pull.number, reason) is not RecordOutcome.UNSUPPORTED:
                 return
             self._warnings.warn_of_event(
-                MergeWarning(Problem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
+                MergeWarning(MergerProblem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
             )
         else:
             await self.delete_branches(name, [pull.head, record.commit])
-        if found is Arrival.ALTERED and not record.altered:
-            await self._log.delivered(name, pull.number, pull.url, Record(record.commit, altered=True))
-        if not is_shown and found is not Arrival.MISSING:  # the change has come another way
+        if found is MergeCompleteness.ALTERED and not record.altered:
+            await self._log.record_delivery(name, pull.number, pull.url, RecordDelivery(record.commit, altered=True))
+        if not is_shown and found is not MergeCompleteness.MISSING:  # the change has come another way
             merged = base.tip
         is_reworked = not (task.is_delivered or task.state == TaskState.MERGED)
-        if await self._log.merged(name, task, pull.number, merged) and is_reworked:
+        if await self._log.record_pull_merged(name, task, pull.number, merged) and is_reworked:
             text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
-            self._warnings.warn_of_event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
+            self._warnings.warn_of_event(MergeWarning(MergerProblem.REWORK_UNMERGED, text, task=name, commit=merged))
 
-    async def report_dependencies(self, name: str, tasks: Mapping[str, BoardTask], base: Target, merged: str) -> None:
-        """Finish the tasks whose work has come with the request of ``name``, which people have merged before theirs.
+    async def report_merged_dependencies(
+        self, name: str, tasks: Mapping[str, BoardTask], base: TargetBranchState, merged: str
+    ) -> None:
+        """Finish the tasks whose work was included in the pull request of ``name``, which people have merged before
+        theirs.
 
-        Their changes are compared together with that task's own, since it may have changed their lines.
+        Their changes are compared together with that task's own change, since it may have changed their lines.
         """
         repository, record = self._repository, tasks[name].pull_request
-        included = [each for each in recorded_dependencies(tasks[name]) if each.commit]
+        included = [each for each in get_recorded_dependencies(tasks[name]) if each.commit]
         waiting = [x.task for x in included if tasks[x.task].is_delivered and tasks[x.task].commit == x.commit]
         if not (
             waiting
             and record
             and record.content
-            and await repository.fetch_if_missing(record.pushed, task_branch(name))
+            and await repository.fetch_if_missing(record.last_pushed_commit, task_branch(name))
         ):
             return
         first = (await repository.history(record.content.base, most=len(included)))[0]
-        if not await contains_change(repository, merged, Change(first.parents[0], record.pushed), base.rules):
+        if not await contains_change(
+            repository, merged, CommitChange(first.parents[0], record.last_pushed_commit), base.rules
+        ):
             return
         tips = await repository.tips(*map(task_branch, waiting))
         for each in waiting:
-            if tips.get(task_branch(each)) == delivered_work(each, tasks[each]).head:  # else people have added to it
-                await self._log.merged_otherwise(each, tasks[each], merged)
+            if (
+                tips.get(task_branch(each)) == get_delivered_work(each, tasks[each]).head
+            ):  # else people have added to it
+                await self._log.record_merged_without_pull(each, tasks[each], merged)
 
     async def delete_branches(self, name: str, commits: Sequence[str | None]) -> None:
-        """Delete those branches of a merged task that have nothing but these commits."""
+        """Delete those branches of a merged task that contain nothing but these commits."""
         if self._is_base(task_branch(name)):  # the forge would close the requests that go to it
             return
         with suppress(RepositoryError):
             for each in await self._repository.read_commits(list(dict.fromkeys(filter(None, commits)))):
                 await self._repository.delete_merged_branches([name], each.id)
 
-    async def _arrival(self, name: str, task: BoardTask, pull: ForgePull, base: Target, merged: str | None) -> Arrival:
-        """What the base branch has of the recorded work. ``merged`` is the forge's commit, if that branch has it."""
-        repository, work, after = self._repository, delivered_work(name, task), merged or base.tip
+    async def _determine_merge_completeness(
+        self, name: str, task: BoardTask, pull: ForgePull, base: TargetBranchState, merged: str | None
+    ) -> MergeCompleteness:
+        """Determine how much of the delivered work the base branch has.
+
+        ``merged`` is the forge's merge commit, if that branch contains it.
+        """
+        repository, work, after = self._repository, get_delivered_work(name, task), merged or base.tip
         if not await repository.fetch_if_missing(
             work.head, task_branch(name)
         ):  # people have replaced it, and it is deleted
-            return Arrival.ALTERED if merged else Arrival.MISSING
-        change = await delivered_change(repository, work, base.tip)
+            return MergeCompleteness.ALTERED if merged else MergeCompleteness.MISSING
+        change = await find_delivered_change(repository, work, base.tip)
         files = frozenset(await repository.changed_files(change.before or after, change.after))
         again = await repository.apply(after, change, base.rules, runs_tools=False)
         if isinstance(again, MergeConflict):
-            remainder = Remainder(files, conflicts=frozenset(again.files))
+            remainder = ReapplyResult(files, conflicts=frozenset(again.files))
         else:
-            remainder = Remainder(files, lacking=frozenset(await repository.changed_files(after, again.commit)))
-        has_additions = await self._has_additions(work.head, pull)
-        found = delivery.arrival(remainder, has_merge=merged is not None, has_additions=has_additions)
-        if found is Arrival.WHOLE and merged:
-            await self._sign_new_context(name, task, change, merged, base)
+            remainder = ReapplyResult(files, lacking=frozenset(await repository.changed_files(after, again.commit)))
+        has_additions = await self._has_added_commits(work.head, pull)
+        found = delivery.classify_merge_completeness(
+            remainder, has_merge=merged is not None, has_additions=has_additions
+        )
+        if found is MergeCompleteness.WHOLE and merged:
+            await self._extend_receipt_for_new_context(name, task, change, merged, base)
         return found
 
-    async def _has_additions(self, head: str, pull: ForgePull) -> bool:
+    async def _has_added_commits(self, head: str, pull: ForgePull) -> bool:
         repository = self._repository
         if not pull.head or pull.head == head or not await repository.fetch_if_missing(pull.head, pull.branch):
             return False
@@ -134,8 +153,13 @@ class PullMerges:
         )
         return any(len(each.parents) == 1 for each in added)
 
-    async def _sign_new_context(self, name: str, task: BoardTask, change: Change, merged: str, base: Target) -> None:
-        """A squash or a rebase onto other lines of context gives another id, although it is the same change."""
+    async def _extend_receipt_for_new_context(
+        self, name: str, task: BoardTask, change: CommitChange, merged: str, base: TargetBranchState
+    ) -> None:
+        """Add the merged commit's change id to the receipt if it differs.
+
+        A squash or a rebase onto other context lines gives the same change a different id.
+        """
         repository, (commit,) = self._repository, await self._repository.read_commits([merged])
         if len(commit.parents) != 1 or await repository.compute_change_id(
             commit.change
@@ -147,23 +171,25 @@ class PullMerges:
             await repository.pull_commits.extend_receipt(name, task.pull_request.commit, commit.change, signer, sign)
 
 
-async def unrecorded_delivery(
+async def find_unrecorded_delivery(
     repository: MergeRepository, name: str, task: BoardTask, pull: ForgePull
-) -> Record | None:
-    """What to record if a request has the task's submission, although the log does not say so.
+) -> RecordDelivery | None:
+    """Return the delivery to record if the pull request has the task's submission although the log does not say so.
 
-    A helper may have died after its push. An earlier release has pushed the submission itself.
+    A helper may have died after its push, or an earlier release may have pushed the submission itself.
     """
     if pull.head == task.commit:
-        return Record(task.commit)
+        return RecordDelivery(task.commit)
     if not (task.commit and pull.head and await repository.fetch_if_missing(pull.head, pull.branch)):
         return None
     if await repository.contains(pull.head, task.commit):
-        return Record(task.commit)
-    for each in reversed(await repository.history(pull.head, most=_COMMITS_READ)):
-        trailer = trailer_in(each.message)
-        if trailer and trailer.name == ChangeName.of(name, task.commit) and len(each.parents) == 1:
+        return RecordDelivery(task.commit)
+    for each in reversed(await repository.history(pull.head, most=_COMMITS_SEARCHED_MAX)):
+        trailer = parse_delivery_trailer(each.message)
+        if trailer and trailer.name == SubmissionReference.from_commit(name, task.commit) and len(each.parents) == 1:
             # This commit may be only a part of the change. That will do to compare it with the merge.
-            fits = pull.state == PullState.MERGED and trailer.fits(await repository.compute_change_id(each.change))
-            return Record(task.commit, content=PullContent(each.parents[0], each.id) if fits else None)
+            fits = pull.state == PullState.MERGED and trailer.matches_change_id(
+                await repository.compute_change_id(each.change)
+            )
+            return RecordDelivery(task.commit, content=PullContent(each.parents[0], each.id) if fits else None)
     return None

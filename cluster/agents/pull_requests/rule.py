@@ -11,18 +11,18 @@ from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.pull_requests.log import was_accepted, was_overtaken
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Refused
 from swoosh.state import Delivery, MergeWarning, TaskRules
 
-UNDELIVERED_SECONDS = 50.0
-"""How long a merger that stands by gives the others, before it puts on the board why a task waits."""
+STANDBY_GRACE_SECONDS = 50.0
+"""A merger that stands by gives the other mergers this long, before it records on the board why a task waits."""
 
 
-class DeliveryRule:
+class DeliveryRuleKeeper:
     """Records and reads the project's delivery rule for one merger.
 
     Args:
@@ -34,7 +34,7 @@ class DeliveryRule:
         self._refusal: str | None = None
         """Why the cluster has refused to record the wanted rule, until it does."""
 
-    async def record(self, rules: TaskRules) -> bool:
+    async def record_wanted_rule(self, rules: TaskRules) -> bool:
         """Record the wanted rule, if that is still to do. Return True if the board must be read again.
 
         A merger that shares no branches with the forge records nothing, since it must not stop others from merging.
@@ -48,13 +48,13 @@ class DeliveryRule:
             return False
         outcome = await self._board.set_delivery(self._wanted)
         if isinstance(outcome, Refused) and not was_overtaken(outcome):
-            self._refusal = why_not(outcome)
+            self._refusal = explain_unaccepted_step(outcome)
             return False
         was_accepted(outcome)  # raises unless this helper or another one has recorded a rule
         self._wanted = self._refusal = None
         return True
 
-    def in_force(self, rules: TaskRules) -> Delivery | None:
+    def get_effective_rule(self, rules: TaskRules) -> Delivery | None:
         """Return the rule by which this merger must deliver, or None if it merges."""
         return rules.delivery or self._wanted
 
@@ -69,10 +69,10 @@ class DeliveryRule:
         return self._refusal
 
 
-class Standby:
+class StandbyReporter:
     """Explains why tasks wait while a merger stands by."""
 
-    def __init__(self, rule: DeliveryRule, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
+    def __init__(self, rule: DeliveryRuleKeeper, log: MergerLog, notes: MergerReporter, clock: Clock) -> None:
         self._rule, self._log, self._notes, self._clock = rule, log, notes, clock
         self.reason: str | None = None
         """Why the merger stands by, or None if it does not."""
@@ -83,9 +83,9 @@ class Standby:
         """Forget the reason, because the merger has another role now."""
         self.reason = None
 
-    async def explain(self, snapshot: QueueSnapshot) -> PassOutcome:
+    async def report_standby_reason(self, snapshot: QueueSnapshot) -> PassOutcome:
         """Print the reason. Record it as the delay of a task only if no other helper seems to deliver, and once."""
-        rule, now = self._rule.in_force(snapshot.rules), self._clock.monotonic()
+        rule, now = self._rule.get_effective_rule(snapshot.rules), self._clock.monotonic()
         assert rule, "only a rule of delivery makes a merger stand by"
         why = f"accepted work is to become pull requests, but {self._rule.find_obstacle(rule)}"
         if why != self.reason:
@@ -95,9 +95,9 @@ class Standby:
         is_served = running and running.until_ms > self._clock.wall_us() // 1000
         waiting = {name: task for name, task in snapshot.waiting.items() if not (task.is_delivered or is_served)}
         keys = [(name, task.commit) for name, task in waiting.items()]
-        self._undelivered = {key: self._undelivered.get(key, now + UNDELIVERED_SECONDS) for key in keys}
+        self._undelivered = {key: self._undelivered.get(key, now + STANDBY_GRACE_SECONDS) for key in keys}
         for name, task in waiting.items():
             if not task.delay and now >= self._undelivered[name, task.commit]:
-                await self._log.record_delay(name, task, MergeWarning(Problem.CANNOT_DELIVER, why))
+                await self._log.record_delay(name, task, MergeWarning(MergerProblem.CANNOT_DELIVER, why))
                 self._undelivered[name, task.commit] = float("inf")
         return PassOutcome.BLOCKED

@@ -8,24 +8,24 @@ from cluster.agents.merging.log import QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.tasks.unmerged_dependencies import TASKS_NAMED
-from cluster.agents.policy.text import listed
-from cluster.agents.pull_requests.policy.delivery import Failure
-from cluster.agents.pull_requests.trials import Trial
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.tasks.unmerged_dependencies import LISTED_DEPENDENCIES_MAX
+from cluster.agents.policy.text import format_name_list
+from cluster.agents.pull_requests.policy.delivery import TaskFailure
+from cluster.agents.pull_requests.trials import DeliveryTrial
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeWarning
 
 
-class TrialChecks:
-    """The checks of one helper. What it remembers only says when to check broken files again."""
+class PullCheckRunner:
+    """Runs the checks for one helper's pull requests. Its only state says when to check a broken base again."""
 
     def __init__(self, checks: CheckRecorder, notes: MergerReporter, clock: Clock) -> None:
         self._checks, self._notes, self._clock = checks, notes, clock
         self._broken: dict[tuple[str, ...], BrokenTargetRetries] = {}
         """For the base branch with each set of dependencies."""
 
-    async def advance(self, snapshot: QueueSnapshot, trial: Trial) -> Check | Failure | PassOutcome:
+    async def advance(self, snapshot: QueueSnapshot, trial: DeliveryTrial) -> Check | TaskFailure | PassOutcome:
         """Run the next check that is due, or return the one that has passed, or say that the task is to blame."""
         name, tree, others = trial.branch.task, trial.result.tree, tuple(each.work.task for each in trial.included)
         task, results = snapshot.waiting[name], snapshot.check_results(trial.start.tree)
@@ -33,7 +33,9 @@ class TrialChecks:
         broken = self._broken.setdefault(others, BrokenTargetRetries(self._clock))
         broken.update(results)
         row = [] if broken.should_skip(tree, results) else [decision.MergeCandidate(name, tree, task.checks or ())]
-        base = snapshot.rules.base + (f" with the work on {listed(others, TASKS_NAMED)}" if others else "")
+        base = snapshot.rules.base + (
+            f" with the work on {format_name_list(others, LISTED_DEPENDENCIES_MAX)}" if others else ""
+        )
         match decision.decide_queue_step(row, results, retest=broken.is_retest_due):
             case decision.MergeBatch(_, check):
                 return check
@@ -44,11 +46,11 @@ class TrialChecks:
                 broken.mark_target_checked()
             case decision.BlameFirst(check):
                 fails = "breaks the setup" if check.outcome == CheckOutcome.SETUP_FAILED else "fails the check"
-                return Failure(f"merged into {base}, it {fails}: {task.check_failure or ''}")
+                return TaskFailure(f"merged into {base}, it {fails}: {task.check_failure or ''}")
             case decision.TargetBroken():
                 broken.mark_all_tried()
                 why = f"only work that fixes {base} is merged now, because it fails by itself"
                 detail, only = snapshot.queue.target_failure, name if others else ""
-                self._notes.add_delay(MergeWarning(Problem.TARGET_BROKEN, why, detail=detail, task=only))
+                self._notes.add_delay(MergeWarning(MergerProblem.TARGET_BROKEN, why, detail=detail, task=only))
                 return PassOutcome.BLOCKED
         return PassOutcome.CHANGED

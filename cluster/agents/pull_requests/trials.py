@@ -1,4 +1,7 @@
-"""Tries out what the branch of a pull request would hold. All commits that this makes are on no branch."""
+"""Tries out the commits that the branch of a pull request would have.
+
+None of the commits that it creates is on a branch.
+"""
 
 from __future__ import annotations
 
@@ -11,25 +14,30 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.merging.log import QueueSnapshot
-from cluster.agents.policy.commits.delivery_trailer import trailer_in
-from cluster.agents.policy.commits.model import Change, Commit, Committer
-from cluster.agents.policy.merging.target import Target
-from cluster.agents.policy.tasks.unmerged_dependencies import Delivered, delivered_work, included_work, is_start
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, HistoryCommit
+from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy.tasks.unmerged_dependencies import (
+    DeliveredWork,
+    get_delivered_work,
+    is_start_commit,
+    list_delivered_dependency_work,
+)
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.branch import Branch, BranchCommit, Kind
+from cluster.agents.pull_requests.policy.branch import BranchCommit, CommitOrigin, PullBranch
 from cluster.agents.pull_requests.policy.delivery import (
+    DeliveryObstacle,
     DependencyConflict,
-    Failure,
-    Obstacle,
+    HumanCommitObstacle,
     OwnConflict,
-    PeoplesWork,
     Plan,
+    TaskFailure,
 )
 from swoosh.state import Dependency
 
 
 @dataclass(frozen=True, slots=True)
-class Keep:
+class KeepBranch:
     """The branch stays as it is. It has the task's change from the commit ``base`` to ``head``."""
 
     base: str
@@ -37,179 +45,224 @@ class Keep:
 
 
 @dataclass(frozen=True, slots=True)
-class Append:
+class AppendCommit:
     """The branch gets one more commit, with the files of ``result``. The task's own commits begin after ``base``."""
 
     base: str
     result: TrialMerge
 
 
-class Copy(NamedTuple):
-    """A commit, and its files on the new branch."""
+class CopiedCommit(NamedTuple):
+    """Pairs a commit with the files that its copy has on the new branch."""
 
     original: str
     result: TrialMerge
 
 
 @dataclass(frozen=True, slots=True)
-class Rewrite:
+class RewriteBranch:
     """The branch is written anew, with copies before and after the task's commit.
 
     The ``folded`` commits of people no longer apply by themselves, and the task's commit has their changes.
     """
 
-    earlier: Sequence[Copy]
-    later: Sequence[Copy]
+    earlier: Sequence[CopiedCommit]
+    later: Sequence[CopiedCommit]
     folded: Sequence[str]
     abandons: bool
 
 
-class Included(NamedTuple):
-    """The change of a dependency, and the files once it is applied."""
+class IncludedDependency(NamedTuple):
+    """Holds the change of a dependency, and the files after it has been applied."""
 
-    work: Delivered
-    change: Change
+    work: DeliveredWork
+    change: CommitChange
     result: TrialMerge
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
-    """A task's ``change`` on the commit ``start``, which is the base branch with the ``included`` dependencies."""
+class DeliveryTrial:
+    """Holds the result of applying a task's ``change`` to the commit ``start``, which is the base branch with the
+    ``included`` dependencies.
+    """
 
-    branch: Branch
-    included: Sequence[Included]
+    branch: PullBranch
+    included: Sequence[IncludedDependency]
     start: TrialMerge
-    change: Change
+    change: CommitChange
     result: TrialMerge
-    update: Keep | Append | Rewrite
+    update: KeepBranch | AppendCommit | RewriteBranch
 
 
-class PullTrials:
-    """The trials of one helper. Every method may raise ``RepositoryError``."""
+class DeliveryTrialRunner:
+    """Tries out deliveries for one helper. Every method may raise ``RepositoryError``."""
 
     def __init__(self, repository: MergeRepository, batches: BatchTester) -> None:
         self._repository, self._batches = repository, batches
 
-    async def read(self, snapshot: QueueSnapshot, target: Target, name: str) -> tuple[Target, Branch]:
-        """The base branch and a task's branch. With an older base, its newest commits would count as the task's."""
+    async def read_branches(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str
+    ) -> tuple[TargetBranchState, PullBranch]:
+        """Read the base branch and a task's branch together.
+
+        With an older base, its newest commits would count as the task's.
+        """
         tips = await self._repository.tips(target.branch, task_branch(name))
         base_tip, tip = tips.get(target.branch, target.tip), tips.get(task_branch(name))
         target = target._replace(tip=base_tip, base_tip=base_tip)
         commits = await self._repository.history(tip, without=[target.tip], first_parent=False) if tip else []
-        return target, Branch(name, tip, tuple([await self._classified(snapshot, each) for each in commits]))
+        return target, PullBranch(name, tip, tuple([await self._classify_commit(snapshot, each) for each in commits]))
 
-    async def _classified(self, snapshot: QueueSnapshot, commit: Commit) -> BranchCommit:
-        if (trailer := trailer_in(commit.message)) and len(commit.parents) == 1:
-            fits = trailer.fits(await self._repository.compute_change_id(commit.change))
+    async def _classify_commit(self, snapshot: QueueSnapshot, commit: HistoryCommit) -> BranchCommit:
+        if (trailer := parse_delivery_trailer(commit.message)) and len(commit.parents) == 1:
+            fits = trailer.matches_change_id(await self._repository.compute_change_id(commit.change))
             return BranchCommit(
-                commit.id, commit.parents, *((Kind.DELIVERED, trailer.name) if fits else (Kind.PEOPLES,))
+                commit.id,
+                commit.parents,
+                *((CommitOrigin.DELIVERED, trailer.name) if fits else (CommitOrigin.PEOPLES,)),
             )
-        kind = Kind.PEOPLES if commit.committer is Committer.PERSON else Kind.AGENTS
-        if kind is Kind.PEOPLES and len(commit.parents) > 1:
-            is_plain = len(commit.parents) == 2 and await self._gives(snapshot, *commit.parents, tree=commit.tree)
-            kind = Kind.PLAIN_MERGE if is_plain else Kind.EDITED_MERGE
+        kind = CommitOrigin.PEOPLES if commit.committer is CommitterKind.PERSON else CommitOrigin.AGENTS
+        if kind is CommitOrigin.PEOPLES and len(commit.parents) > 1:
+            is_plain = len(commit.parents) == 2 and await self._merges_cleanly_at_forge(
+                snapshot, *commit.parents, tree=commit.tree
+            )
+            kind = CommitOrigin.PLAIN_MERGE if is_plain else CommitOrigin.EDITED_MERGE
         return BranchCommit(commit.id, commit.parents, kind)
 
-    async def run(
+    async def run_trial(
         self,
         snapshot: QueueSnapshot,
-        target: Target,
-        branch: Branch,
+        target: TargetBranchState,
+        branch: PullBranch,
         dependencies: Sequence[Dependency],
         *,
         has_request: bool,
-    ) -> Trial | Obstacle:
+    ) -> DeliveryTrial | DeliveryObstacle:
         """Apply the dependencies and the task's accepted submission, and find out how the branch can get them."""
         repository, task = self._repository, snapshot.waiting[branch.task]
         in_submission: set[str] = set()
-        if any(each.is_peoples for each in branch.own) and not task.is_delivered:
+        if any(each.has_human_work for each in branch.own_commits) and not task.is_delivered:
             ids = {each.id for each in branch.commits}
             in_submission = ids - await repository.find_missing_from(task.commit, ids)
-        plan = delivery.plan(task, branch, dependencies, in_submission, has_request=has_request)
-        if isinstance(plan, PeoplesWork):
+        plan = delivery.plan_branch_update(task, branch, dependencies, in_submission, has_request=has_request)
+        if isinstance(plan, HumanCommitObstacle):
             return plan
         start, included = TrialMerge(target.tip, await repository.tree(target.tip)), []
-        for work in included_work(dependencies, snapshot.board.tasks):
-            change = await delivered_change(repository, work, target.tip)
+        for work in list_delivered_dependency_work(dependencies, snapshot.board.tasks):
+            change = await find_delivered_change(repository, work, target.tip)
             if isinstance(applied := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
                 return DependencyConflict(work.task, applied.files)
-            included.append(Included(work, change, start := applied))
+            included.append(IncludedDependency(work, change, start := applied))
         if task.is_delivered:
-            change = await delivered_change(repository, delivered_work(branch.task, task), target.tip)
+            change = await find_delivered_change(repository, get_delivered_work(branch.task, task), target.tip)
         else:
-            change = await submitted_change(repository, task.commit, target.tip)
+            change = await find_submitted_change(repository, task.commit, target.tip)
         if change.before is None:
-            return Failure(f"the work has no common history with {target.branch}; begin it there")
+            return TaskFailure(f"the work has no common history with {target.branch}; begin it there")
         if isinstance(result := await self._batches.merge(start.commit, change, snapshot), MergeConflict):
             return OwnConflict(change.after, result.files)
-        update = await self._without_rewriting(snapshot, target, branch, plan, change, result)
-        found = update or await self._rewrite(snapshot, plan, start, result)
-        return found if isinstance(found, OwnConflict) else Trial(branch, included, start, change, result, found)
+        update = await self._try_keep_or_append(snapshot, target, branch, plan, change, result)
+        found = update or await self._plan_rewrite(snapshot, plan, start, result)
+        return (
+            found if isinstance(found, OwnConflict) else DeliveryTrial(branch, included, start, change, result, found)
+        )
 
-    async def _without_rewriting(
-        self, snapshot: QueueSnapshot, target: Target, branch: Branch, plan: Plan, change: Change, result: TrialMerge
-    ) -> Keep | Append | None:
-        """The branch will do if the forge's merge of it has the checked files."""
+    async def _try_keep_or_append(
+        self,
+        snapshot: QueueSnapshot,
+        target: TargetBranchState,
+        branch: PullBranch,
+        plan: Plan,
+        change: CommitChange,
+        result: TrialMerge,
+    ) -> KeepBranch | AppendCommit | None:
+        """Keep the branch or append a commit, if the forge's merge of the result would have the checked files.
+
+        Otherwise return None.
+        """
         if not branch.tip or not (plan.keep or plan.may_append):
             return None
         head = plan.keep or branch.tip
-        base = branch.dependencies[-1].id if branch.dependencies else await _fork(self._repository, head, target.tip)
+        base = (
+            branch.dependency_commits[-1].id
+            if branch.dependency_commits
+            else await _find_merge_base(self._repository, head, target.tip)
+        )
         if base is None:
             return None
         if plan.keep:
-            fits = await self._gives(snapshot, target.tip, head, tree=result.tree)
-            return Keep(base, head) if fits and await self._gives(snapshot, target.tip, branch.tip) else None
+            fits = await self._merges_cleanly_at_forge(snapshot, target.tip, head, tree=result.tree)
+            return (
+                KeepBranch(base, head)
+                if fits and await self._merges_cleanly_at_forge(snapshot, target.tip, branch.tip)
+                else None
+            )
         if isinstance(files := await self._batches.merge(base, change, snapshot), MergeConflict):
             return None
         appended = await self._repository.commit(files.tree, [head], "Trial commit\n")
-        fits = await self._gives(snapshot, target.tip, appended, tree=result.tree)
-        return Append(base, TrialMerge(appended, files.tree)) if fits else None
+        fits = await self._merges_cleanly_at_forge(snapshot, target.tip, appended, tree=result.tree)
+        return AppendCommit(base, TrialMerge(appended, files.tree)) if fits else None
 
-    async def _rewrite(
+    async def _plan_rewrite(
         self, snapshot: QueueSnapshot, plan: Plan, start: TrialMerge, result: TrialMerge
-    ) -> Rewrite | OwnConflict:
-        earlier, later, folded, last = list[Copy](), list[Copy](), list[str](), start
+    ) -> RewriteBranch | OwnConflict:
+        earlier, later, folded, last = list[CopiedCommit](), list[CopiedCommit](), list[str](), start
         for each in plan.earlier:
-            if isinstance(copied := await self._copy(snapshot, each, last), MergeConflict):
-                folded += [each.id] if each.is_peoples else []
+            if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
+                folded += [each.id] if each.has_human_work else []
             elif copied.tree != last.tree:
-                earlier.append(Copy(each.id, last := copied))
+                earlier.append(CopiedCommit(each.id, last := copied))
         last = result
         for each in plan.later:
-            if each.kind is Kind.EDITED_MERGE:
+            if each.kind is CommitOrigin.EDITED_MERGE:
                 return OwnConflict(each.id, ())
-            if isinstance(copied := await self._copy(snapshot, each, last), MergeConflict):
+            if isinstance(copied := await self._try_copy_commit(snapshot, each, last), MergeConflict):
                 return OwnConflict(each.id, copied.files)
             if copied.tree != last.tree:
-                later.append(Copy(each.id, last := copied))
-        return Rewrite(earlier, later, folded, plan.abandons)
+                later.append(CopiedCommit(each.id, last := copied))
+        return RewriteBranch(earlier, later, folded, plan.abandons)
 
-    async def _copy(
+    async def _try_copy_commit(
         self, snapshot: QueueSnapshot, commit: BranchCommit, onto: TrialMerge
     ) -> TrialMerge | MergeConflict:
-        return await self._batches.merge(onto.commit, Change(next(iter(commit.parents), None), commit.id), snapshot)
+        return await self._batches.merge(
+            onto.commit, CommitChange(next(iter(commit.parents), None), commit.id), snapshot
+        )
 
-    async def _gives(self, snapshot: QueueSnapshot, onto: str, commit: str, *, tree: str | None = None) -> bool:
-        """Whether a forge can merge two commits, and gets this ``tree``. It cannot combine entries of changelogs."""
+    async def _merges_cleanly_at_forge(
+        self, snapshot: QueueSnapshot, onto: str, commit: str, *, tree: str | None = None
+    ) -> bool:
+        """Return whether a forge can merge two commits, and gets this ``tree`` if one is given.
+
+        A forge cannot combine entries of changelogs.
+        """
         merged = await self._batches.merge(onto, commit, snapshot)
         return isinstance(merged, TrialMerge) and not merged.resolved and tree in (None, merged.tree)
 
 
-async def submitted_change(repository: MergeRepository, commit: str, base_tip: str) -> Change:
-    """What a submission changes by itself, which is also what its reviewer has seen."""
+async def find_submitted_change(repository: MergeRepository, commit: str, base_tip: str) -> CommitChange:
+    """Return the change that a submission makes by itself, which is also the change that its reviewer has seen."""
     starts = [
-        each for each in await repository.history(commit, without=[base_tip], first_parent=False) if is_start(each)
+        each
+        for each in await repository.history(commit, without=[base_tip], first_parent=False)
+        if is_start_commit(each)
     ]
-    return Change(starts[0].id if len(starts) == 1 else await _fork(repository, commit, base_tip), commit)
+    return CommitChange(
+        starts[0].id if len(starts) == 1 else await _find_merge_base(repository, commit, base_tip), commit
+    )
 
 
-async def delivered_change(repository: MergeRepository, work: Delivered, base_tip: str) -> Change:
-    """The change in a task's pull request, without what people have added since."""
+async def find_delivered_change(repository: MergeRepository, work: DeliveredWork, base_tip: str) -> CommitChange:
+    """Return the change in a task's pull request, without the commits that people have added since."""
     if not await repository.fetch_if_missing(work.head, task_branch(work.task)):
         raise RepositoryError(f"{repository.location} lacks the commit {work.head} of task {work.task}")
-    return Change(work.base, work.head) if work.base else await submitted_change(repository, work.head, base_tip)
+    return (
+        CommitChange(work.base, work.head)
+        if work.base
+        else await find_submitted_change(repository, work.head, base_tip)
+    )
 
 
-async def _fork(repository: MergeRepository, commit: str, base_tip: str) -> str | None:
-    """The newest commit that both contain. None if they have no common history."""
+async def _find_merge_base(repository: MergeRepository, commit: str, base_tip: str) -> str | None:
+    """Return the newest commit that both commits contain, or None if they have no common history."""
     return next(iter(await repository.find_merge_bases_outside(commit, [base_tip], [])), None)

@@ -30,7 +30,7 @@ from cluster.agents.receipts.changes import (
 from cluster.agents.receipts.format import RawCommit
 from cluster.agents.receipts.trust import Trust
 from cluster.agents.receipts.verify import ApprovalKind, AuditedMerge, AuditFailure, AuditFailureCode, verify_merge
-from swoosh.principal import CANONICAL
+from swoosh.principal import CANONICAL_PREFIX
 
 MERGER_EMAIL = "swoosh@swoosh.invalid"
 _TRAILER = re.compile(r"^(Task|Done-by|Approved-by): (.+)$", re.MULTILINE)
@@ -212,7 +212,7 @@ def filter_by_agent(result: AuditResult, agent: str) -> AuditResult:
 
     def is_wanted(merge: AuditedMerge) -> bool:
         parties = (*merge.authors, *(each.by for each in merge.approvals))
-        return any({agent, CANONICAL + agent} & {each.name, each.key} for each in parties)
+        return any({agent, CANONICAL_PREFIX + agent} & {each.name, each.key} for each in parties)
 
     merges = {each.commit: each for each in result.merges if is_wanted(each)}
     return replace(

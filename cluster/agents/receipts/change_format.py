@@ -15,11 +15,11 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from cluster.agents.git.change_id import ChangeFingerprint
-from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.receipts.format import RawCommit, ReceiptIdentity, are_identities_consistent, parse_receipt
 from swoosh import statements
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.hashing import is_commit, preimage
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.hashing import build_typed_preimage, is_commit
 
 Sign = Callable[[bytes], str]
 """A function that signs a statement, and returns the signature in hex."""
@@ -56,7 +56,7 @@ class ChangeReceipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
 class StoredReceipt(NamedTuple):
     """The receipt of a change as it was read from its file, and the name by which a commit's trailer refers to it."""
 
-    name: ChangeName
+    name: SubmissionReference
     content: ChangeReceipt
     body: bytes
     signature: bytes
@@ -64,7 +64,9 @@ class StoredReceipt(NamedTuple):
     @property
     def is_signed(self) -> bool:
         """Whether the receipt has a valid signature of its first identity."""
-        return statements.verify(self.content.identities[0].principal, preimage(_KIND, self.body), self.signature.hex())
+        return statements.verify(
+            self.content.identities[0].principal, build_typed_preimage(_KIND, self.body), self.signature.hex()
+        )
 
 
 _file_decoder = msgspec.msgpack.Decoder(tuple[Literal[1], bytes, bytes])
@@ -85,7 +87,7 @@ def sign_change_receipt(
     distinct = tuple(dict.fromkeys(changes))
     content = ChangeReceipt(merge.id, merge.tree, merge.parents, merge.message, signer, distinct, check)
     body = msgspec.msgpack.encode(content)
-    return msgspec.msgpack.encode((1, body, bytes.fromhex(sign(preimage(_KIND, body)))))
+    return msgspec.msgpack.encode((1, body, bytes.fromhex(sign(build_typed_preimage(_KIND, body)))))
 
 
 def parse_change_receipt(data: bytes) -> StoredReceipt:
@@ -97,10 +99,12 @@ def parse_change_receipt(data: bytes) -> StoredReceipt:
     try:
         _, body, signature = _file_decoder.decode(data)
         content = _body_decoder.decode(body)
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         raise Malformed("the receipt is damaged, or has a newer format") from None
     objects = [content.commit, content.tree, *content.parents, *([content.check.tree] if content.check else [])]
     if not are_identities_consistent(content.identities) or not all(map(is_commit, objects)):
         raise Malformed("the receipt is damaged")
     inner = parse_receipt(content.merge)
-    return StoredReceipt(ChangeName.of(inner.receipt.task, inner.submission), content, body, signature)
+    return StoredReceipt(
+        SubmissionReference.from_commit(inner.receipt.task, inner.submission), content, body, signature
+    )

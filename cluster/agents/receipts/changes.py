@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from cluster.agents.git.change_id import EMPTY_CHANGE_ID, ChangeFingerprint
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX
-from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER, ChangeName, changes_named
-from cluster.agents.policy.commits.delivery_trailer import trailer_in
+from cluster.agents.policy.commits.change_trailer import CHANGE_TRAILER_KEY, SubmissionReference, parse_change_trailers
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
 from cluster.agents.receipts.format import RawCommit, find_receipt_line
 from cluster.agents.receipts.trust import Trust, find_invitations
@@ -104,8 +104,8 @@ class ChangeVerifier:
     ) -> None:
         self._fingerprints, self._trust = fingerprints, trust
         self._by_id = defaultdict[str, list[StoredReceipt]](list)
-        self._by_name = defaultdict[ChangeName, list[StoredReceipt]](list)
-        self._names: dict[bytes | None, ChangeName] = {}
+        self._by_name = defaultdict[SubmissionReference, list[StoredReceipt]](list)
+        self._names: dict[bytes | None, SubmissionReference] = {}
         for each in stored:
             self._by_name[each.name].append(each)
             self._names[find_receipt_line(each.content.message)] = each.name
@@ -120,7 +120,7 @@ class ChangeVerifier:
         self, commit: RawCommit, commits: Mapping[str, RawCommit]
     ) -> ReceiptMatch | UnverifiedStatus | AuditFailure:
         """Return the receipt's match for the change that ends with this commit, or the reason why there is none."""
-        names = changes_named(commit.message.decode(errors="replace"))
+        names = parse_change_trailers(commit.message.decode(errors="replace"))
         if self.is_copy(commit):
             names = [self._names[find_receipt_line(commit.message)]]
         for series in list_series_ending_at(commit, commits):
@@ -135,13 +135,13 @@ class ChangeVerifier:
 
         A squash keeps that trailer even if people have added commits, so a different change is not a failure here.
         """
-        if (trailer := trailer_in(commit.message.decode(errors="replace"))) is None:
+        if (trailer := parse_delivery_trailer(commit.message.decode(errors="replace"))) is None:
             return UnverifiedStatus.NO_RECEIPT
         if not self._by_name[trailer.name]:
             return UnverifiedStatus.RECEIPT_NOT_FOUND
         return self._find_match((commit.id,), [trailer.name]) or UnverifiedStatus.NO_RECEIPT
 
-    def _find_match(self, series: CommitSeries, names: Sequence[ChangeName]) -> ReceiptMatch | None:
+    def _find_match(self, series: CommitSeries, names: Sequence[SubmissionReference]) -> ReceiptMatch | None:
         if (fingerprint := self._fingerprints.get(series)) is None:
             return None
         fitting = [each for each in self._by_id[fingerprint.id] if not names or list(names) == [each.name]]
@@ -167,7 +167,7 @@ class ChangeVerifier:
         change = AuditedChange(commit, series, fingerprint.id, not failures, signer, merge)
         return ReceiptMatch(change, [each for each in checks if each and each.command], failures)
 
-    def _explain_mismatch(self, commit: RawCommit, name: ChangeName) -> UnverifiedStatus | AuditFailure:
+    def _explain_mismatch(self, commit: RawCommit, name: SubmissionReference) -> UnverifiedStatus | AuditFailure:
         signed = [change for each in self._by_name[name] for change in each.content.changes]
         if not signed:
             return UnverifiedStatus.RECEIPT_NOT_FOUND
@@ -182,7 +182,7 @@ class ChangeVerifier:
             what = "the same lines in another place"
         else:
             return UnverifiedStatus.CONTEXT_DIFFERS
-        line = "its receipt" if commit.has_receipt else f"the trailer {CHANGE_TRAILER}"
+        line = "its receipt" if commit.has_receipt else f"the trailer {CHANGE_TRAILER_KEY}"
         advice = f"if that is your own edit, make it a separate commit, or remove {line}"
         return AuditFailure(
             commit.id, AuditFailureCode.ALTERED, f"names task {name.task}, but changes {what}; {advice}"

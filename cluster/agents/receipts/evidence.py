@@ -14,7 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.agents.receipts.format import TRAILER, Count
-from swoosh.errors import UNREADABLE, Malformed
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.state import EvidenceRun, Finding
 
 _EVIDENCE = "Swoosh-Evidence"
@@ -66,6 +66,6 @@ def parse_evidence(message: bytes) -> ReceiptEvidence:
         return ReceiptEvidence()
     try:
         findings, runs = _decoder.decode(base64.b64decode(line[1], validate=True))
-    except (*UNREADABLE, ValueError):
+    except (*DECODE_OR_DEPTH_ERRORS, ValueError):
         raise Malformed("the findings of the receipt are damaged") from None
     return ReceiptEvidence(tuple(_AuditFinding(*each) for each in findings), tuple(_AuditRun(*each) for each in runs))

@@ -21,8 +21,8 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from swoosh import principal
-from swoosh.errors import UNREADABLE, Malformed
-from swoosh.hashing import preimage
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.hashing import build_typed_preimage
 from swoosh.signing import SIGNATURE_BYTES
 
 TRAILER, VERSION, REBASED_VERSION = "Swoosh-Receipt", "v1", "v2"
@@ -40,7 +40,7 @@ class _ReceiptPart(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_
 
 
 class ReceiptCertificate(_ReceiptPart, frozen=True):
-    """An issuer's signature on a key's name, roles and projects. See ``swoosh.statements.identity``."""
+    """An issuer's signature on a key's name, roles and projects. See ``swoosh.statements.build_identity_statement``."""
 
     issuer: Index
     signature: bytes
@@ -61,7 +61,7 @@ class ReceiptIdentity(_ReceiptPart, frozen=True):
     @property
     def principal(self) -> str:
         """The name by which the cluster knows this identity: its public key, or its name if it has no key."""
-        return principal.name_of(self.key) if self.key else self.name
+        return principal.format_principal(self.key) if self.key else self.name
 
 
 class ReceiptSubmission(_ReceiptPart, frozen=True):
@@ -214,7 +214,7 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
     try:
         body, signature = (base64.b64decode(each, validate=True) for each in (line[2], line[3]))
         receipt, named = (_decoder.decode(body), b"") if version == VERSION else _rebased_decoder.decode(body)
-    except (*UNREADABLE, ValueError):
+    except (*DECODE_OR_DEPTH_ERRORS, ValueError):
         raise Malformed("the receipt is damaged") from None
     if (
         len(signature) != SIGNATURE_BYTES
@@ -230,7 +230,7 @@ def parse_receipt(commit: RawCommit) -> ParsedReceipt:
 
 def _signed_bytes(tree: str, parents: Sequence[str], message: bytes) -> bytes:
     head = "".join([f"tree {tree}\n", *(f"parent {each}\n" for each in parents), "\n"])
-    return preimage("receipt", head.encode() + message)
+    return build_typed_preimage("receipt", head.encode() + message)
 
 
 def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
@@ -238,7 +238,9 @@ def are_identities_consistent(identities: Sequence[ReceiptIdentity]) -> bool:
     issuers = [certificate.issuer for each in identities for certificate in each.certificates]
     return (
         max(issuers, default=0) < len(identities)
-        and all(len(each.key) == KEY_BYTES or not (each.key or principal.key_of(each.name)) for each in identities)
+        and all(
+            len(each.key) == KEY_BYTES or not (each.key or principal.parse_public_key(each.name)) for each in identities
+        )
         and len({each.principal for each in identities}) == len(identities)
     )
 

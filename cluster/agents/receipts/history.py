@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.audit import AuditedHistory
 from cluster.agents.receipts.format import RawCommit, parse_commit
 
@@ -19,7 +19,7 @@ _COMMITS_AT_ONCE = 20_000
 async def list_default_revisions(folder: Path) -> list[str]:
     """Return HEAD and the branches ``swoosh/merged`` of this repository and its remotes, as far as they exist."""
     git = Git(folder, variables=RAW_OBJECT_VARIABLES)
-    patterns = (f"refs/heads/{TARGET}", f"refs/remotes/*/{TARGET}")
+    patterns = (f"refs/heads/{DEFAULT_TARGET_BRANCH}", f"refs/remotes/*/{DEFAULT_TARGET_BRANCH}")
     branches = (await git("for-each-ref", "--format=%(refname:short)", *patterns)).split()
     return ["HEAD", *branches] if await git.resolve("HEAD") or not branches else branches
 

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from swoosh import principal, statements
-from swoosh.addresses import Grammar
+from swoosh.addresses import AddressGrammar
 from swoosh.client import Client, ClientError, Outcome, Refused, Unavailable
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
@@ -51,17 +51,21 @@ async def propose_with_certificate(
     """
     outcome = await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity))
     if isinstance(outcome, Refused) and outcome.code == Code.MALFORMED:
-        return await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity, Grammar.RUST))
+        return await step(project=CLUSTER, evidence=_sign_certificate(client, key, identity, AddressGrammar.RUST))
     return outcome
 
 
-def _sign_certificate(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> list[str]:
+def _sign_certificate(
+    client: Client, key: str, identity: Identity, grammar: AddressGrammar = AddressGrammar.GO
+) -> list[str]:
     """Sign a certificate for a key, and return it as the evidence of a step."""
-    raw = principal.key_of(key)
+    raw = principal.parse_public_key(key)
     if raw is None:
         return []  # the cluster refuses the step, and says why
-    signature = client.sign_statement(_identity_statement(principal.name_of(raw), identity))
-    return [_ADDRESS.format(newest="^^" if grammar is Grammar.RUST else "*^", key=raw.hex(), signature=signature)]
+    signature = client.sign_statement(_identity_statement(principal.format_principal(raw), identity))
+    return [
+        _ADDRESS.format(newest="^^" if grammar is AddressGrammar.RUST else "*^", key=raw.hex(), signature=signature)
+    ]
 
 
 async def read_identities(client: Client) -> dict[str, Identity]:
@@ -134,7 +138,9 @@ class IdentityCache:
             async for record in self._client.wal(CLUSTER, start=self._next_record):
                 self._next_record = record["seq"] + 1
                 for match in filter(None, map(_CERTIFICATE.fullmatch, record["evidence"])):
-                    self._signatures.setdefault(principal.CANONICAL + match[1], {})[record["signer"], match[2]] = None
+                    self._signatures.setdefault(principal.CANONICAL_PREFIX + match[1], {})[
+                        record["signer"], match[2]
+                    ] = None
         except Unavailable:
             raise
         except ClientError:
@@ -142,4 +148,4 @@ class IdentityCache:
 
 
 def _identity_statement(key: str, identity: Identity) -> bytes:
-    return statements.identity(key, identity.name, identity.roles, identity.projects)
+    return statements.build_identity_statement(key, identity.name, identity.roles, identity.projects)

@@ -8,13 +8,20 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from cluster.agents.policy.submissions.findings import READ_FIRST, by_weight, rank, run_sentences, sentence, weight
-from cluster.agents.policy.text import SHORT, listed, short_line
+from cluster.agents.policy.submissions.findings import (
+    SERIOUS_FINDING_WEIGHT,
+    format_evidence_runs,
+    format_finding,
+    get_finding_weight,
+    rank_by_findings,
+    sort_findings_by_weight,
+)
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_short_line
 from cluster.agents.receipts.audit import AuditResult, CommitOrigin, UnverifiedCommit
 from cluster.agents.receipts.changes import AuditedChange, UnverifiedStatus
 from cluster.agents.receipts.trust import ADMIN, AGENT, MERGING_ROLES, OPERATOR
 from cluster.agents.receipts.verify import ApprovalKind, AuditedApproval, AuditedMerge, AuditFailure, MergeParticipant
-from swoosh.principal import key_of
+from swoosh.principal import parse_public_key
 
 _OTHERS_SHOWN, _EXCEPTIONS_SHOWN, _FAULTS_SHOWN, _REASON_CHARS = 5, 20, 8, 400
 _UNSIGNED = "not signed: only the merger vouches for it"
@@ -48,7 +55,7 @@ HOW_TO_TRUST = (
 
 def format_command(command: str) -> str:
     """Return a command as one line. Its line breaks are shown as escapes, since they separate commands."""
-    return short_line(command.strip().replace("\n", "\\n").replace("\r", "\\r"))
+    return to_short_line(command.strip().replace("\n", "\\n").replace("\r", "\\r"))
 
 
 def format_audit(result: AuditResult, *, all_others: bool) -> Iterator[str]:
@@ -80,8 +87,8 @@ def _format_gaps(result: AuditResult) -> Iterator[str]:
             "`git fetch --unshallow` gets it."
         )
     if absent := set(result.not_in_head):
-        tasks = [short_line(each.task) for each in result.merges if each.commit in absent]
-        yield f"Verified, but not in HEAD: {listed(tasks, _EXCEPTIONS_SHOWN)}."
+        tasks = [to_short_line(each.task) for each in result.merges if each.commit in absent]
+        yield f"Verified, but not in HEAD: {format_name_list(tasks, _EXCEPTIONS_SHOWN)}."
     if unchecked := [each.commit for each in result.changes if each.merge.check.command and not each.checked_at]:
         yield f"The check ran on another tree than that of {_format_commit_list(unchecked)}."
     if older := [each.commit for each in result.others if each.origin is CommitOrigin.TASK_MERGE]:
@@ -89,16 +96,25 @@ def _format_gaps(result: AuditResult) -> Iterator[str]:
 
 
 def _format_doubtful_work(receipts: Mapping[str, AuditedMerge]) -> Iterator[str]:
-    doubted = [commit for commit, each in receipts.items() if any(weight(one) >= READ_FIRST for one in each.findings)]
+    doubted = [
+        commit
+        for commit, each in receipts.items()
+        if any(get_finding_weight(one) >= SERIOUS_FINDING_WEIGHT for one in each.findings)
+    ]
     if doubted:
         yield f"Work with findings that cast doubt on its check: {len(doubted)}"
-    for commit in sorted(doubted, key=lambda each: rank(receipts[each].findings), reverse=True)[:_EXCEPTIONS_SHOWN]:
+    for commit in sorted(doubted, key=lambda each: rank_by_findings(receipts[each].findings), reverse=True)[
+        :_EXCEPTIONS_SHOWN
+    ]:
         merge = receipts[commit]
-        yield f"  {commit[:SHORT]}  {short_line(merge.task)}: {sentence(by_weight(merge.findings)[0], 1)}"
+        yield (
+            f"  {commit[:SHORT_COMMIT_DIGITS]}  {to_short_line(merge.task)}: "
+            f"{format_finding(sort_findings_by_weight(merge.findings)[0], 1)}"
+        )
 
 
 def _format_entry(work: AuditedMerge | AuditedChange, task: str, facts: Mapping[str, str]) -> Iterator[str]:
-    yield f"{work.commit[:SHORT]}  {short_line(task)}{'' if work.verified else '  FAILED'}"
+    yield f"{work.commit[:SHORT_COMMIT_DIGITS]}  {to_short_line(task)}{'' if work.verified else '  FAILED'}"
     for label, text in facts.items():
         yield from (f"  {'' if index else label:13}{line}" for index, line in enumerate(text.split("\n")))
 
@@ -106,13 +122,15 @@ def _format_entry(work: AuditedMerge | AuditedChange, task: str, facts: Mapping[
 def _describe_change(change: AuditedChange) -> dict[str, str]:
     facts, check = describe_merge(change.merge), change.merge.check
     if change.checked_at and change.check_command:
-        later = f"the tree of the later commit {change.checked_at[:SHORT]}"
+        later = f"the tree of the later commit {change.checked_at[:SHORT_COMMIT_DIGITS]}"
         where = "this very tree" if change.checked_at == change.commit else later
         facts["check"] = f"`{format_command(change.check_command)}` passed on {where}"
     elif check.command:
-        facts["check"] = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT]}, NOT ON THIS TREE"
+        facts["check"] = (
+            f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}, NOT ON THIS TREE"
+        )
     series = f", in {len(change.commits)} commits" if len(change.commits) > 1 else ""
-    return facts | {"change": f"{change.id[:SHORT]}{series}, signed by {_format_party(change.signer)}"}
+    return facts | {"change": f"{change.id[:SHORT_COMMIT_DIGITS]}{series}, signed by {_format_party(change.signer)}"}
 
 
 def describe_merge(merge: AuditedMerge) -> dict[str, str]:
@@ -121,11 +139,12 @@ def describe_merge(merge: AuditedMerge) -> dict[str, str]:
     earlier = [_format_party(each) for each in merge.authors if each != merge.submitter]
     before = f"; earlier attempts by {', '.join(earlier)}" if earlier else ""
     facts = {
-        "written by": f"{submitter}, as {merge.submission[:SHORT]}{before}",
+        "written by": f"{submitter}, as {merge.submission[:SHORT_COMMIT_DIGITS]}{before}",
         "approved by": _format_approvals(merge),
         "check": _format_check(merge),
-        "findings": ";\n".join(map(sentence, by_weight(merge.findings))) or ("none" if merge.runs else ""),
-        "test runs": ";\n".join(run_sentences(merge.runs)) if merge.runs else "",
+        "findings": ";\n".join(map(format_finding, sort_findings_by_weight(merge.findings)))
+        or ("none" if merge.runs else ""),
+        "test runs": ";\n".join(format_evidence_runs(merge.runs)) if merge.runs else "",
         "merged by": _format_party(merge.merger),
     }
     return {label: text for label, text in facts.items() if text}
@@ -133,7 +152,7 @@ def describe_merge(merge: AuditedMerge) -> dict[str, str]:
 
 def _format_party(party: MergeParticipant, *remarks: str) -> str:
     notes = "; ".join(filter(None, ("" if party.known else "unknown key", *remarks)))
-    return short_line(party.name) + (f" ({notes})" if notes else "")
+    return to_short_line(party.name) + (f" ({notes})" if notes else "")
 
 
 def _format_approver(approval: AuditedApproval) -> str:
@@ -158,14 +177,16 @@ def _format_check(merge: AuditedMerge) -> str:
     check = merge.check
     if not check.command:
         return "none: the project had no check"
-    description = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT]}"
+    description = f"`{format_command(check.command)}` passed on tree {check.tree[:SHORT_COMMIT_DIGITS]}"
     if check.batch_size == 1:
         return description
     description += f", in a batch ({merge.batch_position} of {check.batch_size})"
     if merge.checked_at is None:
         return f"{description}; this history stops inside the batch, so it LACKS THE CHECKED TREE"
     return (
-        description if merge.checked_at == merge.commit else f"{description} that ends with {merge.checked_at[:SHORT]}"
+        description
+        if merge.checked_at == merge.commit
+        else f"{description} that ends with {merge.checked_at[:SHORT_COMMIT_DIGITS]}"
     )
 
 
@@ -180,10 +201,10 @@ def _format_unverified_groups(
 def _format_unverified_commits(title: str, others: Sequence[UnverifiedCommit], most: int) -> Iterator[str]:
     yield f"{title}: {len(others)}" + (f", of which the newest {most}" if len(others) > most else "")
     for each in others[-most:]:
-        people = f"<{short_line(each.committer, 40)}>"
+        people = f"<{to_short_line(each.committer, 40)}>"
         if each.author not in ("", each.committer):
-            people = f"<{short_line(each.author, 40)}>, committed by {people}"
-        yield f"  {each.commit[:SHORT]}  {short_line(each.subject, 80)}  {people}"
+            people = f"<{to_short_line(each.author, 40)}>, committed by {people}"
+        yield f"  {each.commit[:SHORT_COMMIT_DIGITS]}  {to_short_line(each.subject, 80)}  {people}"
 
 
 def _format_failures(faults: Sequence[AuditFailure]) -> Iterator[str]:
@@ -191,7 +212,7 @@ def _format_failures(faults: Sequence[AuditFailure]) -> Iterator[str]:
     for fault in faults:
         by_reason[fault.reason].append(fault.commit)
     for reason, commits in by_reason.items():
-        yield f"FAILED {_format_commit_list(commits)}: {short_line(reason, _REASON_CHARS)}"
+        yield f"FAILED {_format_commit_list(commits)}: {to_short_line(reason, _REASON_CHARS)}"
 
 
 def _format_trust_advice(merges: Sequence[AuditedMerge], signers: Sequence[MergeParticipant]) -> Iterator[str]:
@@ -205,7 +226,7 @@ def _format_trust_advice(merges: Sequence[AuditedMerge], signers: Sequence[Merge
         for signer, parties in named
         if signer.known or ADMIN not in signer.roles
         for party in parties
-        if not party.known and key_of(party.key)
+        if not party.known and parse_public_key(party.key)
     }
     if options:
         yield (
@@ -220,9 +241,9 @@ def _format_summary(result: AuditResult) -> str:
     changes = [each.merge for each in result.changes if each.verified]
     verified, parts = [*merges, *changes], []
     if verified:
-        projects = [short_line(each) for each in dict.fromkeys(each.project for each in verified)]
+        projects = [to_short_line(each) for each in dict.fromkeys(each.project for each in verified)]
         counts = [_format_count(len(some), thing) for some, thing in ((merges, "merge"), (changes, "change")) if some]
-        parts.append(f"{' and '.join(counts)} verified (project {listed(projects, 5)})")
+        parts.append(f"{' and '.join(counts)} verified (project {format_name_list(projects, 5)})")
     if unfinished := sum(each.checked_at is None for each in merges):
         parts.append(f"{unfinished} of them in a batch whose checked tree is not in this history")
     if unsigned := sum(not (m.submission_signed and all(each.signed for each in m.approvals)) for m in verified):
@@ -238,7 +259,7 @@ def _format_summary(result: AuditResult) -> str:
 
 
 def _format_commit_list(commits: Sequence[str]) -> str:
-    return listed([each[:SHORT] for each in commits], _FAULTS_SHOWN)
+    return format_name_list([each[:SHORT_COMMIT_DIGITS] for each in commits], _FAULTS_SHOWN)
 
 
 def _format_count(number: int, thing: str) -> str:

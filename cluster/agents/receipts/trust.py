@@ -33,14 +33,16 @@ def parse_trust(texts: Sequence[str]) -> Trust:
     trust: dict[str, frozenset[str] | None] = {}
     for text in texts:
         name, limited, roles = text.partition("=")
-        key = principal.key_of(name) or principal.key_of(principal.PREFIX + name)
+        key = principal.parse_public_key(name) or principal.parse_public_key(principal.PRINCIPAL_PREFIX + name)
         if key is None:
             raise ValueError(
-                f"{name[:100]!r} is not a public key; expected {principal.CANONICAL} and 64 hex digits, as "
+                f"{name[:100]!r} is not a public key; expected {principal.CANONICAL_PREFIX} and 64 hex digits, as "
                 "`swoosh keys show FILE` prints them"
             )
-        earlier = trust.get(principal.name_of(key), frozenset())
-        trust[principal.name_of(key)] = earlier | set(roles.split(",")) if limited and earlier is not None else None
+        earlier = trust.get(principal.format_principal(key), frozenset())
+        trust[principal.format_principal(key)] = (
+            earlier | set(roles.split(",")) if limited and earlier is not None else None
+        )
     return trust
 
 
@@ -112,5 +114,7 @@ def _has_certificate(identity: ReceiptIdentity, issuer: int, issuer_key: str) ->
 
 @lru_cache(maxsize=4_096)  # the same few certificates are in every receipt
 def _is_certificate_valid(identity: ReceiptIdentity, issuer_key: str, signature: bytes) -> bool:
-    statement = statements.identity(identity.principal, identity.name, identity.roles, identity.projects)
+    statement = statements.build_identity_statement(
+        identity.principal, identity.name, identity.roles, identity.projects
+    )
     return statements.verify(issuer_key, statement, signature.hex())

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.submissions.approvals import LOWERED_HASH
+from cluster.agents.policy.submissions.approvals import APPROVALS_LOWERED_REASON_HASH
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.evidence import parse_evidence
 from cluster.agents.receipts.format import RawCommit, Receipt, ReceiptIdentity
@@ -25,7 +25,7 @@ from cluster.agents.receipts.trust import (
 )
 from swoosh import statements
 from swoosh.errors import Malformed
-from swoosh.hashing import PREFIX
+from swoosh.hashing import HASH_PREFIX
 from swoosh.state import CheckOutcome, EvidenceRun, Finding
 
 APPROVE = "approve"
@@ -170,7 +170,7 @@ def classify_approval(reason_hash: str, roles: Sequence[str], *, is_author: bool
     """Return the kind of an approval whose signer has these roles in the project."""
     if is_author and OPERATOR not in roles:
         return ApprovalKind.OWN_WORK
-    if reason_hash == LOWERED_HASH:
+    if reason_hash == APPROVALS_LOWERED_REASON_HASH:
         return ApprovalKind.LOWERED
     if OPERATOR in roles:
         return ApprovalKind.OPERATOR_OWN_WORK if is_author else ApprovalKind.OPERATOR
@@ -210,11 +210,11 @@ def _build_audited_merge(
 ) -> AuditedMerge:
     approvals = []
     for each in receipt.approvals:
-        party, reason_hash = parties[each.identity], PREFIX + each.reason_hash.hex()
+        party, reason_hash = parties[each.identity], HASH_PREFIX + each.reason_hash.hex()
         kind = classify_approval(reason_hash, party.roles, is_author=each.identity in receipt.authors)
         approvals.append(AuditedApproval(party, kind, bool(each.signature), reason_hash))
     check = receipt.check
-    output_hash = PREFIX + check.output_hash.hex() if check.output_hash else None
+    output_hash = HASH_PREFIX + check.output_hash.hex() if check.output_hash else None
     return AuditedMerge(
         commit=commit.id,
         project=receipt.project,
@@ -246,7 +246,9 @@ def _find_key_failures(merge: AuditedMerge) -> Iterator[tuple[AuditFailureCode, 
 
 def _find_approval_and_check_failures(merge: AuditedMerge, receipt: Receipt) -> Iterator[tuple[AuditFailureCode, str]]:
     work = merge.work
-    signatures = [("submission", merge.submitter, statements.submission(*work), receipt.submission.signature)]
+    signatures = [
+        ("submission", merge.submitter, statements.build_submission_statement(*work), receipt.submission.signature)
+    ]
     for approval, written in zip(merge.approvals, receipt.approvals, strict=True):
         statement = statements.verdict(*work, APPROVE, approval.reason_hash)
         signatures.append(("approval", approval.by, statement, written.signature))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from cluster.agents.policy.text import scanner
+from cluster.agents.policy.text import get_secret_scanner
 from cluster.agents.receipts.evidence import ReceiptEvidence
 from cluster.agents.receipts.format import (
     BatchCheck,
@@ -19,7 +19,7 @@ from cluster.agents.receipts.registry import IdentityCache
 from cluster.agents.receipts.trust import has_roles_in, is_admin
 from cluster.agents.receipts.verify import APPROVE, ApprovalKind, are_approvals_sufficient, classify_approval
 from swoosh import principal, statements
-from swoosh.hashing import PREFIX, is_hex
+from swoosh.hashing import HASH_PREFIX, is_hex
 from swoosh.state import BoardTask, Check, Finding, TaskRules
 
 _SUBJECTS_MAX = 3
@@ -37,13 +37,13 @@ def mask_secrets(command: str) -> str:
     """Return a command with ``***`` in place of each likely secret."""
     for pattern in _LIKELY_SECRETS:
         command = pattern.sub(r"\1***", command)
-    return scanner().redact_text(command)
+    return get_secret_scanner().redact_text(command)
 
 
 def build_batch_check(check: Check, rules: TaskRules, size: int) -> BatchCheck:
     """Return the description of a check that goes into the receipts of a batch of ``size`` merges."""
     setup, command = mask_secrets(rules.setup or ""), mask_secrets(rules.check)
-    output = check.output.removeprefix(PREFIX)
+    output = check.output.removeprefix(HASH_PREFIX)
     output_hash = bytes.fromhex(output) if is_hex(output, 64) else b""
     return BatchCheck(check.number, setup, command, check.outcome, bytes.fromhex(check.tree), output_hash, size)
 
@@ -65,13 +65,15 @@ def build_receipt(
     keys, identities = _collect_identities([merger, *authors, *verdicts], registry)
     given, kinds = [], []
     for key, verdict in verdicts.items():
-        reason_hash, identity = statements.text_hash(verdict.reason), identities[keys.index(key)]
+        reason_hash, identity = statements.hash_free_text(verdict.reason), identities[keys.index(key)]
         statement = statements.verdict(project, name, task.commit, APPROVE, reason_hash)
         signature = _signature_if_valid(key, statement, verdict.signature or "")
-        given.append(ReceiptApproval(keys.index(key), bytes.fromhex(reason_hash.removeprefix(PREFIX)), signature))
+        given.append(ReceiptApproval(keys.index(key), bytes.fromhex(reason_hash.removeprefix(HASH_PREFIX)), signature))
         roles = identity.roles if has_roles_in(identity, project) else ()
         kinds.append(classify_approval(reason_hash, roles, is_author=key in authors))
-    submitted = _signature_if_valid(task.owner, statements.submission(project, name, task.commit), task.signature or "")
+    submitted = _signature_if_valid(
+        task.owner, statements.build_submission_statement(project, name, task.commit), task.signature or ""
+    )
     return Receipt(
         project=project,
         task=name,
@@ -134,7 +136,7 @@ def _collect_identities(named: Sequence[str], registry: IdentityCache) -> tuple[
 
 
 def _build_identity(key: str, registry: IdentityCache, certificates: Sequence[ReceiptCertificate]) -> ReceiptIdentity:
-    raw, identity = principal.key_of(key), registry.identities.get(key)
+    raw, identity = principal.parse_public_key(key), registry.identities.get(key)
     if raw is None or identity is None:
         return ReceiptIdentity(raw or b"", key, (), ())
     return ReceiptIdentity(raw, identity.name, identity.roles, identity.projects, tuple(certificates))

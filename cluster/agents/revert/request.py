@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.agents.actions.base import SECRET_REMOVED
+from cluster.agents.actions.base import SECRET_REDACTED_NOTICE
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.text import scanner
+from cluster.agents.policy.text import get_secret_scanner
 from cluster.agents.revert.reverter import Reverter, RevertResult
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 
@@ -25,8 +25,10 @@ async def revert_task(
     home: Home, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
 ) -> RevertResult:
     """Revert a task in the name of the board's key. As in every action, secrets in the reason are replaced first."""
-    if (redacted := scanner().redact_text(reason)) != reason:
-        notify(SECRET_REMOVED)
-    workspaces = Workspaces(home, clock, await choose(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX)))
+    if (redacted := get_secret_scanner().redact_text(reason)) != reason:
+        notify(SECRET_REDACTED_NOTICE)
+    workspaces = WorkspaceFactory(
+        home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX))
+    )
     reverter = Reverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
     return await reverter.revert(task, redacted, notify)

@@ -18,18 +18,23 @@ from cluster.agents.git.command import author_variables, git
 from cluster.agents.interfaces import AgentIdentity, GateRefusal
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.merging.target import TARGET, began_on, position_of, start_branches
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.merging.target import (
+    DEFAULT_TARGET_BRANCH,
+    find_final_work_commit,
+    find_latest_attempt_base,
+    list_start_branches,
+)
+from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.tasks import revert as policy
-from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work, shares_its_merge
-from cluster.agents.policy.text import SHORT, named_files
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work, may_share_merge_commit
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_path_list
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.client import Accepted, Board, Draft, Outcome
-from swoosh.client.tasks import Seen
-from swoosh.hashing import GENESIS
-from swoosh.removed_tasks import removal_text
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.hashing import GENESIS_STATE_HASH
+from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, TaskRules, TaskState
 
 LEASE_SECONDS = 120.0
@@ -69,7 +74,7 @@ class _NeedsAgent(Exception):
 class Reverter:
     """Reverts tasks of one project, with the key of the board's client."""
 
-    def __init__(self, board: Board, principal: str, repository: MergeRepository, workspaces: Workspaces) -> None:
+    def __init__(self, board: Board, principal: str, repository: MergeRepository, workspaces: WorkspaceFactory) -> None:
         self._board, self._principal, self._repository, self._workspaces = board, principal, repository, workspaces
         self._submissions = GitRepository(workspaces)
 
@@ -82,10 +87,10 @@ class Reverter:
         """
         current = await self._board.read()
         _require_merged(name, current)
-        revert_id = policy.revert_id(name, current.tasks)
+        revert_id = policy.find_revert_id(name, current.tasks)
         earlier = current.tasks.get(revert_id)
         if earlier is None or not earlier.is_finished:
-            for warning in policy.warnings(name, current.tasks):
+            for warning in policy.format_revert_warnings(name, current.tasks):
                 notify(warning)
         if earlier and earlier.state == TaskState.MERGED:
             return RevertResult(RevertState.MERGED, revert_id, f"{name} is already reverted, by task {revert_id}.")
@@ -102,16 +107,16 @@ class Reverter:
             return revert.owner == self._principal
         return revert.state in (TaskState.OPEN, TaskState.DROPPED)
 
-    async def _submit(self, name: str, revert_id: str, current: Seen, reason: str) -> RevertResult | None:
+    async def _submit(self, name: str, revert_id: str, current: BoardSnapshot, reason: str) -> RevertResult | None:
         """Make the revert commit, submit it, and return None.
 
         If nothing is submitted, return a result that says why.
         """
         task, earlier = current.tasks[name], current.tasks.get(revert_id)
-        rules = msgspec.structs.replace(current.rules, target=current.rules.target or TARGET)
+        rules = msgspec.structs.replace(current.rules, target=current.rules.target or DEFAULT_TARGET_BRANCH)
         tip, changes = await self._read_target_tip(name, task, rules), await self._find_commit_range(name, task)
-        title, text = policy.title_for(task), policy.text_for(name, task, changes, reason)
-        new = {"id": revert_id, "title": title, "text": text, "source": policy.source_for(name, task)}
+        title, text = policy.format_revert_title(task), policy.format_revert_instructions(name, task, changes, reason)
+        new = {"id": revert_id, "title": title, "text": text, "source": policy.build_revert_source(name, task)}
         steps = [] if earlier else [self._draft_step("TASKS_ADDED", tasks=[new])]
         if earlier and earlier.state == TaskState.DROPPED:
             steps.append(self._draft_step("TASK_REOPENED", task=revert_id, reason="the revert is wanted after all"))
@@ -181,22 +186,25 @@ class Reverter:
     async def _propose_together(self, steps: list[Draft]) -> None:
         """Propose these steps as one log entry, whatever else has happened on the board since it was read."""
         if steps:
-            for outcome in await self._board.client.batch([replace(steps[0], decided_on=GENESIS), *steps[1:]]):
+            for outcome in await self._board.client.batch(
+                [replace(steps[0], decided_on=GENESIS_STATE_HASH), *steps[1:]]
+            ):
                 _require_accepted(outcome)
 
     # --- git ----------------------------------------------------------------------------------------------------------
 
     async def _read_target_tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """Return the target's newest commit. It must contain the task's merge, or the user's copy of its work."""
-        repository, branch = self._repository, [*start_branches(rules), rules.target][0]
+        repository, branch = self._repository, [*list_start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
         if (
             not tip
             or not await repository.fetch_if_missing(task.merged)
-            or not await repository.contains(tip, position_of(task))
+            or not await repository.contains(tip, find_final_work_commit(task))
         ):
             raise ValueError(
-                f"{branch} in {repository.location} lacks {task.merged[:SHORT]}, the merge of {name}. Run this in the "
+                f"{branch} in {repository.location} lacks {task.merged[:SHORT_COMMIT_DIGITS]}, the merge of {name}. "
+                "Run this in the "
                 "project's repository, when `swoosh queue` shows that the target is up to date"
             )
         return tip
@@ -204,8 +212,8 @@ class Reverter:
     async def _find_commit_range(self, name: str, task: BoardTask) -> _CommitRange | None:
         """Return the range of the target's history that has a task's work, or None if it cannot be determined."""
         repository = self._repository
-        if shares_its_merge(task):
-            work = delivered_work(name, task)
+        if may_share_merge_commit(task):
+            work = get_delivered_work(name, task)
             return (
                 _CommitRange(work.base, work.head)
                 if work.base and await repository.fetch_if_missing(work.head)
@@ -225,7 +233,7 @@ class Reverter:
             return _CommitRange(merge.parents[0], merge.id)
         return await self._find_copied_commits(task, merge) if has_submission else None
 
-    async def _find_copied_commits(self, task: BoardTask, last: Commit) -> _CommitRange | None:
+    async def _find_copied_commits(self, task: BoardTask, last: HistoryCommit) -> _CommitRange | None:
         """Return the range of commits, ending at ``last``, that a forge has made by squashing or rebasing a
         submission.
         """
@@ -239,7 +247,7 @@ class Reverter:
 
     async def _find_submitted_commits(self, name: str, task: BoardTask) -> _CommitRange | None:
         """Return the range of a submission's commits: those since its attempt began, or else those naming the task."""
-        if (base := began_on(task)) and await self._repository.fetch_if_missing(base):
+        if (base := find_latest_attempt_base(task)) and await self._repository.fetch_if_missing(base):
             return _CommitRange(
                 await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit
             )
@@ -259,29 +267,31 @@ class Reverter:
         async with TrialMerger(self._workspaces) as merges:
             undone = await merges.apply(tip, changes.after, changes.before, rules, runs_tools=True)
         if isinstance(undone, MergeConflict):
-            raise _NeedsAgent(f"later work has changed the same lines in {named_files(undone.files)}")
+            raise _NeedsAgent(f"later work has changed the same lines in {format_path_list(undone.files)}")
         if undone.tree == await self._repository.tree(tip):
             return None
         arguments = ("commit-tree", undone.tree, "-p", tip)
         return await git(self._workspaces.home.git_folder, *arguments, send=message, **author_variables(author))
 
 
-def _require_merged(name: str, board: Seen) -> None:
+def _require_merged(name: str, board: BoardSnapshot) -> None:
     if name not in board.tasks:
         raise ValueError(f"there is no task {name}; `swoosh tasks --all` lists them")
     task = board.tasks[name]
     if task.removed:
-        advice = f". To undo its work yourself: git revert -m 1 {task.merged[:SHORT]}" if task.merged else ""
-        raise ValueError(removal_text(name, task) + advice)
+        advice = (
+            f". To undo its work yourself: git revert -m 1 {task.merged[:SHORT_COMMIT_DIGITS]}" if task.merged else ""
+        )
+        raise ValueError(describe_removed_task(name, task) + advice)
     if task.state != TaskState.MERGED:
         advice = "" if task.is_finished else f"; `swoosh task drop {name}` keeps it from being merged"
         raise ValueError(f"task {name} is {task.state}, and only a merged task can be reverted{advice}")
 
 
-def _subjects(commits: list[Commit]) -> list[str]:
+def _subjects(commits: list[HistoryCommit]) -> list[str]:
     return [each.subject for each in commits]
 
 
 def _require_accepted(outcome: Outcome) -> None:
     if not isinstance(outcome, Accepted):
-        raise ValueError(why_not(outcome))
+        raise ValueError(explain_unaccepted_step(outcome))

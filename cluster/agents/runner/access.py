@@ -5,61 +5,74 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from cluster.agents.adapters.base import Access
+from cluster.agents.adapters.base import AgentAccess
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import AgentJob, ShellAccess, Workspace
-from cluster.agents.policy.attempts.permissions import LOCAL_GIT
-from cluster.agents.policy.ecosystems.files import ordinary_commands
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.attempts.permissions import LOCAL_GIT_COMMANDS
+from cluster.agents.policy.ecosystems.files import list_usual_command_prefixes
+from cluster.agents.policy.text import format_name_list
 from swoosh.state import AttemptRole
 
 
-def offered_shell(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
-    """What SWOOSH permits. The agent's own defaults, and the flags that its user has added, may differ."""
+def choose_offered_shell_access(check: str, *, is_untrusted: bool, allows_commands: bool) -> ShellAccess:
+    """Return the shell access that SWOOSH grants.
+
+    The agent's own defaults, and the flags that its user has added, may differ.
+    """
     if is_untrusted:
         return ShellAccess.CHECK if check else ShellAccess.NONE
     return ShellAccess.ANY if allows_commands else ShellAccess.TOOLS
 
 
-async def access_for(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> Access:
-    """The project's tools are told from the files of the user's ``checkout``, so that no submission can add any."""
+async def build_agent_access(shell: ShellAccess, checkout: Path | None, workspace: Workspace) -> AgentAccess:
+    """Determine what an agent may use in the workspace.
+
+    The project's tools are detected from the user's ``checkout``, so that no submission can add any.
+    """
     tools: tuple[str, ...] = ()
     if shell is ShellAccess.TOOLS:
-        tools = (*ordinary_commands(await _tracked(Git(checkout)) if checkout else []), *LOCAL_GIT)
-    return Access(shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables)
+        tools = (
+            *list_usual_command_prefixes(await _list_tracked_files(Git(checkout)) if checkout else []),
+            *LOCAL_GIT_COMMANDS,
+        )
+    return AgentAccess(shell, workspace.folder, checkout, tools, tuple(workspace.caches), workspace.offline_variables)
 
 
-async def _tracked(git: Git) -> list[str]:
-    """A bare repository has no index, and perhaps no commit."""
+async def _list_tracked_files(git: Git) -> list[str]:
+    """List the tracked files. Fall back to HEAD for a bare repository, which has no index, and perhaps no commit."""
     if (paths := await git.read_entries("ls-files", "-z")) or not await git.resolve("HEAD"):
         return paths
     return await git.read_entries("ls-tree", "-r", "-z", "--name-only", "HEAD")
 
 
-def notes(job: AgentJob, shell: ShellAccess, tools: Sequence[str], replaced_settings: Sequence[str]) -> Iterator[str]:
-    """The paragraphs for the prompt of an agent that can run ``shell``."""
-    if job.plan_file and (workers := _what_runs(shell, tools)):
+def format_access_notes(
+    job: AgentJob, shell: ShellAccess, tools: Sequence[str], replaced_settings: Sequence[str]
+) -> Iterator[str]:
+    """Yield the prompt's paragraphs about what an agent with the access ``shell`` may run, and about replaced
+    settings.
+    """
+    if job.plan_file and (workers := _describe_shell_access(shell, tools)):
         yield f"Plan no task that needs more than its agent can do. The agents that do the tasks {workers}"
     elif shell is ShellAccess.TOOLS:
-        yield f"You {_what_runs(shell, tools)}"
+        yield f"You {_describe_shell_access(shell, tools)}"
     if replaced_settings and shell is not ShellAccess.UNKNOWN and not job.plan_file:
         advice = (
             "If your task is to change one, begin with what `git show HEAD:FILE` prints. Otherwise leave them alone."
             if job.role is AttemptRole.WORK
             else "Judge them by the diff."
         )
-        files = listed(replaced_settings)
+        files = format_name_list(replaced_settings)
         yield f"These settings are here as the user has them, which is no part of the work: {files}. {advice}"
 
 
-def _what_runs(shell: ShellAccess, tools: Sequence[str]) -> str | None:
+def _describe_shell_access(shell: ShellAccess, tools: Sequence[str]) -> str | None:
     match shell:
         case ShellAccess.ANY:
             return "may run any program."
         case ShellAccess.TOOLS:
             return (
                 "may run the project's check, and commands that begin as follows, with no variable set before them. "
-                f"Others are refused, unless the user's settings allow them.\n{_grouped(tools)}"
+                f"Others are refused, unless the user's settings allow them.\n{_format_grouped_commands(tools)}"
             )
         case ShellAccess.CHECK:
             return "may edit files and run the project's check, but no other program."
@@ -69,8 +82,8 @@ def _what_runs(shell: ShellAccess, tools: Sequence[str]) -> str | None:
             return None
 
 
-def _grouped(commands: Sequence[str]) -> str:
-    """Such as ``ruff, uv add|run``."""
+def _format_grouped_commands(commands: Sequence[str]) -> str:
+    """Format commands compactly by grouping their subcommands, as in ``ruff, uv add|run``."""
     groups: dict[str, list[str]] = {}
     for command in commands:
         program, _, last = command.rpartition(" ")

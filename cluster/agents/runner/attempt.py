@@ -1,12 +1,12 @@
-"""One attempt at one task, from its claim to its end. `swoosh agent` and MCP both use this, and only this.
+"""Implements one attempt at one task, from its claim to its end. `swoosh agent` and MCP both use only this.
 
-The order of the steps is what keeps work safe:
+The order of the steps keeps work safe:
 
 1. The workspace is saved to the user's repository.
 2. The work is published on the task's branch, but only right after a heartbeat has shown that the claim still holds.
-   Otherwise it goes on a branch of its own. The branch of a pull request is left to the helper that delivers.
+   Otherwise it goes on a separate branch. The branch of a pull request is left to the helper that delivers.
 3. The board is told, so the next agent finds the branch.
-4. The workspace is deleted, but only if all in it was published.
+4. The workspace is deleted, but only if everything in it was published.
 
 Work that may not be pushed, or that the remote refuses, counts as published once the repository has kept it for the
 next attempt. If it is finished, it is submitted all the same, and pusher.py pushes it later.
@@ -38,27 +38,27 @@ from cluster.agents.interfaces import (
     Workspace,
 )
 from cluster.agents.policy.attempts import outcomes, supervision
-from cluster.agents.policy.attempts.permissions import how_to_allow, is_untrusted
-from cluster.agents.policy.commits.message_body import commit_body
-from cluster.agents.policy.ecosystems.source_files import ignored_earlier, still_missing
-from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.agents.policy.attempts.permissions import advise_on_denied_commands, is_untrusted_task
+from cluster.agents.policy.commits.message_body import format_commit_body
+from cluster.agents.policy.ecosystems.source_files import list_previously_ignored_sources, list_still_missing_sources
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_chart_too_old
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.submissions.findings import sentence
-from cluster.agents.policy.submissions.gate_rules import notes
+from cluster.agents.policy.submissions.findings import format_finding
+from cluster.agents.policy.submissions.gate_rules import limit_board_notes
 from cluster.agents.policy.tasks.unmerged_dependencies import (
-    TASKS_NAMED,
-    Delivered,
-    included_work,
-    unmerged_dependencies,
+    LISTED_DEPENDENCIES_MAX,
+    DeliveredWork,
+    list_delivered_dependency_work,
+    list_unmerged_dependencies,
 )
-from cluster.agents.policy.text import SHORT, head, listed, one_line
-from cluster.agents.runner.connection import Connection
-from cluster.agents.runner.requests import Requests
-from cluster.agents.runner.supervisor import LOOK_SECONDS
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_head, to_one_line
+from cluster.agents.runner.connection import AgentConnection
+from cluster.agents.runner.requests import RequestRelay
+from cluster.agents.runner.supervisor import SUPERVISION_POLL_SECONDS
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by
 from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
-from swoosh.client.tasks import Ending, Report, Seen
+from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.outcome import Code
 from swoosh.regions.board.verdicts import REJECT
 from swoosh.state import (
@@ -74,61 +74,69 @@ from swoosh.state import (
     Usage,
 )
 
-_CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
+_CLAIM_GUARD_NAMES = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
 
-class NotAccepted(Exception):
-    """The board has not taken a step, or it is unknown whether it has."""
+class StepNotAccepted(Exception):
+    """Signals that the board has refused a step, or that the step's outcome is unknown."""
 
     def __init__(self, outcome: Refused | Unknown) -> None:
         unknown = "the cluster did not answer in time, so this may or may not have happened"
         super().__init__("; ".join(outcome.reasons) or outcome.code if isinstance(outcome, Refused) else unknown)
 
 
-class ClaimLost(NotAccepted):
-    """The agent does not have the task: it did not get it, its lease has ended, or a person took it."""
+class ClaimLost(StepNotAccepted):
+    """Signals that the agent does not hold the task: its claim failed, its lease has expired, or a person took the
+    task.
+    """
 
     @classmethod
-    def because(cls, reason: str) -> ClaimLost:
-        """For a loss that the agent has read on the board."""
+    def from_reason(cls, reason: str) -> ClaimLost:
+        """Create the exception for a lost claim that the agent noticed by reading the board."""
         return cls(Refused(Code.GUARD_REJECTED, (reason,)))
 
 
-class MessageUnread(NotAccepted):
-    """The board takes no submission before the agent has had the newest message. The agent still has the task."""
+class MessageUnread(StepNotAccepted):
+    """Signals that the board refuses a submission until the agent has received the newest message.
+
+    The agent still holds the task.
+    """
 
 
 @dataclass(frozen=True, slots=True)
-class Published:
-    """Saved work, and the branch that has it; None if there was nothing new, or if it was ``not_pushed``."""
+class PublishedWork:
+    """Holds saved work and the branch that contains it.
+
+    The branch is None if there was nothing new, or if the work was ``not_pushed``.
+    """
 
     saved: SavedWork
     branch: str | None
     not_pushed: NotPushed | None = None
 
 
-class Attempt:
-    """A claim on the task ``name``, and the workspace for it. ``board`` was read after the claim.
+class TaskAttempt:
+    """Manages a claim on the task ``name``, and its workspace. ``board`` was read after the claim.
 
-    Steps raise ``ClaimLost`` or ``NotAccepted``, and calls to the repository ``RepositoryError``.
+    Steps raise ``ClaimLost`` or ``StepNotAccepted``, and calls to the repository raise ``RepositoryError``.
     """
 
     def __init__(
-        self, agent: AgentIdentity, connection: Connection, repository: Repository, name: str, board: Seen
+        self, agent: AgentIdentity, connection: AgentConnection, repository: Repository, name: str, board: BoardSnapshot
     ) -> None:
         self._agent, self._connection, self._repository = agent, connection, repository
         self.name, self.board = name, board
-        self.number, self.merges = self.task.claims, scheduler.merges(board)
+        self.number, self.merges = self.task.claims, scheduler.count_finished_tasks(board)
         self.started_ms = connection.now_ms
         self.workspace: Workspace | None = None
         self.executions: list[Execution] = []
         """The runs of the agent's program that SWOOSH has started: the first one, and its follow-ups."""
-        self.requests = Requests(connection, name)
+        self.requests = RequestRelay(connection, name)
         self.messages = 0
         """The number of the last message that the agent has had."""
         self._reported_usage, self._reported_messages = Usage(), 0
         self._saved: SavedWork | None = None
-        self._published: Published | None = None
+        self._published: PublishedWork | None = None
         self.wrote = True
         """Whether the attempt may have changed something. Only a save can show that it has not."""
         self.summary, self.subject = "", self.task.title
@@ -140,51 +148,56 @@ class Attempt:
         self._wrote_earlier = False
 
     @classmethod
-    async def claim(cls, agent: AgentIdentity, connection: Connection, repository: Repository, name: str) -> Attempt:
-        """Claim a task."""
-        return cls(agent, connection, repository, name, await _claim(agent, connection, name))
+    async def claim(
+        cls, agent: AgentIdentity, connection: AgentConnection, repository: Repository, name: str
+    ) -> TaskAttempt:
+        """Claim a task, and return the new attempt."""
+        return cls(agent, connection, repository, name, await _claim_task(agent, connection, name))
 
     async def claim_again(self) -> None:
         """Take the task back after the lease has ended, if nobody else has. The workspace stays as it is."""
-        self.number = (await _claim(self._agent, self._connection, self.name)).tasks[self.name].claims
+        self.number = (await _claim_task(self._agent, self._connection, self.name)).tasks[self.name].claims
 
     @property
     def task(self) -> BoardTask:
-        """The task as it was at the claim."""
+        """Return the task as it was when it was claimed."""
         return self.board.tasks[self.name]
 
     @property
-    def running(self) -> supervision.Running:
-        """How far the attempt has got."""
-        usage = usage_of(self.executions)
-        return supervision.Running(self.name, self.number, usage, self.messages, self.requests.awaited)
+    def progress(self) -> supervision.RunningAttempt:
+        """Return the attempt's current usage, messages and pending request, which the supervision policy reads."""
+        usage = sum_execution_usage(self.executions)
+        return supervision.RunningAttempt(self.name, self.number, usage, self.messages, self.requests.pending_number)
 
-    async def open(self) -> Workspace:
-        """Make the workspace. It gets no earlier work that was discarded by a reset of the target."""
+    async def open_workspace(self) -> Workspace:
+        """Create the workspace. Leave out earlier work that a reset of the target has discarded."""
         self.wrote = self._wrote_earlier
         await self._wait_for_stopped_work()
-        queue, rules = (await self._connection.snapshot()).queue, self.board.rules
-        bases = (*self._bases(), *(queue.following.replaced if queue.following else ()))
-        history = self._forge_history()
-        self.workspace = await self._connection.call(
+        queue, rules = (await self._connection.read_snapshot()).queue, self.board.rules
+        bases = (*self._list_earlier_bases(), *(queue.following.replaced if queue.following else ()))
+        history = self._build_forge_history()
+        self.workspace = await self._connection.call_with_retries(
             lambda: self._repository.open(self._agent, self.name, self.number, rules, queue.discarded, history, bases)
         )
         self.wrote = True
         self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""
         return self.workspace
 
-    async def reopen(self, saved: SavedWork) -> Workspace:
-        """Move saved work to a new workspace on the newest commit of the target. Its conflicts are marked there."""
+    async def reopen_on_latest_target(self, saved: SavedWork) -> Workspace:
+        """Move saved work to a new workspace on the target's newest commit, where its conflicts are marked."""
         await self.publish(saved)
         self.earlier_bases.append(saved.base)
         self._wrote_earlier = self.wrote
-        await self.close()
+        await self.close_workspace()
         self._saved = self._published = None
-        return await self.open()
+        return await self.open_workspace()
 
-    def _forge_history(self) -> ForgeHistory | None:
-        """None unless a forge merges. A missing merge is asked about once, since a squash may have brought its work."""
-        task, rules, delivered = self.task, self.board.rules, delivered_commit(self.task)
+    def _build_forge_history(self) -> ForgeHistory | None:
+        """Collect the task's history at the forge, or return None if it has none and no forge merges.
+
+        A person is asked only once about a missing merge, since a squash may have brought in its work.
+        """
+        task, rules, delivered = self.task, self.board.rules, get_delivered_commit(self.task)
         if not rules.delivery:
             return ForgeHistory(delivered) if delivered else None
         asked = " ".join(each.question for each in task.answers or ())  # a question names the merge by its commit
@@ -192,70 +205,89 @@ class Attempt:
         merges = {
             name: other.merged
             for name, other in before.items()
-            if other.state == TaskState.MERGED and other.merged[:SHORT] not in asked
+            if other.state == TaskState.MERGED and other.merged[:SHORT_COMMIT_DIGITS] not in asked
         }
-        return ForgeHistory(delivered, self._bases(), merges, self._dependencies() if rules.delivery.stacks else ())
+        return ForgeHistory(
+            delivered,
+            self._list_earlier_bases(),
+            merges,
+            self._list_unmerged_dependencies() if rules.delivery.stacks else (),
+        )
 
-    def _dependencies(self) -> tuple[Delivered, ...]:
-        """The unmerged work that the task builds on, by the newest board. Raises DependenciesUnfit."""
-        tasks = self._connection.latest.board.tasks
-        dependencies = unmerged_dependencies(self.name, tasks)
+    def _list_unmerged_dependencies(self) -> tuple[DeliveredWork, ...]:
+        """Return the unmerged work that the task builds on, according to the newest board.
+
+        Raise ``UnusableDependencies`` if some of it is in no open pull request.
+        """
+        tasks = self._connection.latest_snapshot.board.tasks
+        dependencies = list_unmerged_dependencies(self.name, tasks)
         if missing := [each.task for each in dependencies if each.commit is None]:
-            raise UnusableDependencies(f"it builds on {listed(missing, TASKS_NAMED)}, which is in no open pull request")
-        return included_work(dependencies, tasks)
+            raise UnusableDependencies(
+                f"it builds on {format_name_list(missing, LISTED_DEPENDENCIES_MAX)}, which is in no open pull request"
+            )
+        return list_delivered_dependency_work(dependencies, tasks)
 
-    def blocked_by(self, error: UnusableDependencies) -> Ending:
-        """The end of an attempt that cannot begin. No agent has run, and none does before the next merge."""
-        return Ending(AttemptOutcome.BLOCKED, head(str(error)), until_merges=self.merges + 1)
+    def build_blocked_ending(self, error: UnusableDependencies) -> Ending:
+        """Build the ending of an attempt that cannot begin. No agent has run, and none will before the next merge."""
+        return Ending(AttemptOutcome.BLOCKED, sanitize_head(str(error)), until_merges=self.merges + 1)
 
-    def _bases(self) -> tuple[str, ...]:
-        """The commits on which earlier work on the task began, as far as they are known."""
+    def _list_earlier_bases(self) -> tuple[str, ...]:
+        """Return the known commits on which earlier work on the task began."""
         bases = {each.base for each in self.task.attempts or () if each.role == AttemptRole.WORK}
         return tuple(sorted(each for each in {*bases, *self.earlier_bases, self.task.base} if each))
 
     async def _wait_for_stopped_work(self) -> None:
         """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
         connection, task = self._connection, self.task
-        deadline = connection.clock.monotonic() + supervision.SAVE_WAIT_MS / 1000  # this machine's date may be wrong
-        while supervision.awaits_stopped_work(task, connection.principal, connection.now_ms):
+        deadline = (
+            connection.clock.monotonic() + supervision.STOPPED_WORK_SAVE_WAIT_MS / 1000
+        )  # this machine's date may be wrong
+        while supervision.must_wait_for_stopped_work(task, connection.principal, connection.now_ms):
             if connection.clock.monotonic() > deadline:
                 return
-            await connection.clock.sleep(LOOK_SECONDS)
-            task = (await connection.read()).tasks[self.name]
+            await connection.clock.sleep(SUPERVISION_POLL_SECONDS)
+            task = (await connection.read_board()).tasks[self.name]
 
-    async def heartbeat(self, note: str = "") -> None:
+    async def send_heartbeat(self, note: str = "") -> None:
         """Renew the lease, report the usage and the messages read so far, and show ``note`` beside the task."""
-        connection, usage, messages = self._connection, usage_of(self.executions), self.messages
+        connection, usage, messages = self._connection, sum_execution_usage(self.executions), self.messages
         withdraws = self.requests.is_withdrawn
         renew = partial(connection.board.renew, self.name, usage=usage, messages=messages, withdraws=withdraws)
-        outcome = await connection.step_with_text(
+        outcome = await connection.propose_step_with_text(
             lambda text, key: renew(seconds=connection.lease, note=text, idem_key=key), note
         )
-        check_accepted(outcome)
+        raise_unless_accepted(outcome)
         self._reported_usage, self._reported_messages = usage, messages
         if withdraws:
-            self.requests.forget()
+            self.requests.clear_withdrawn()
 
     @property
-    def has_news(self) -> bool:
-        """Whether the next heartbeat should come early: for a message, a withdrawn request, or a budget."""
+    def needs_early_heartbeat(self) -> bool:
+        """Return whether the next heartbeat should be sent early, because of a message, a withdrawn request, or a
+        budget.
+        """
         if self.messages > self._reported_messages or self.requests.is_withdrawn:
             return True
-        unreported = budgets.growth(self._reported_usage, usage_of(self.executions))
-        return supervision.is_usage_due(self._connection.latest, self.name, unreported, self._connection.now_ms)
+        unreported = budgets.growth(self._reported_usage, sum_execution_usage(self.executions))
+        return supervision.is_usage_report_due(
+            self._connection.latest_snapshot, self.name, unreported, self._connection.now_ms
+        )
 
     # --- the work -----------------------------------------------------------------------------------------------------
 
-    async def save(self) -> SavedWork | None:
-        """Put all that is in the workspace on refs of the user's repository. None if there is no workspace."""
+    async def save_work(self) -> SavedWork | None:
+        """Store everything in the workspace on refs of the user's repository. Return None if there is no workspace."""
         if self.workspace is not None:
             self._saved, self.wrote = None, True
             self._saved = await self.workspace.save()
             self.wrote = self._wrote_earlier or self._saved.changed or bool(self._saved.strays)
         return self._saved
 
-    async def with_dependencies(self, saved: SavedWork) -> SavedWork | GateRefusal:
-        """The finished work with lock files that fit its manifests. The workspace gets the packages too."""
+    async def update_lock_files(self, saved: SavedWork) -> SavedWork | GateRefusal:
+        """Update the lock files of finished work to fit its manifests, and return the saved result.
+
+        Also install the packages in the workspace.
+        """
         if self.workspace is None or saved.problems:
             return saved
         try:
@@ -264,68 +296,82 @@ class Attempt:
             raise
         except SetupFailed as error:
             return GateRefusal((str(error),))
-        return (await self.save() or saved) if is_updated else saved
+        return (await self.save_work() or saved) if is_updated else saved
 
-    async def inspect(self, saved: SavedWork, title: str) -> Submission | GateRefusal:
+    async def run_submission_gate(self, saved: SavedWork, title: str) -> Submission | GateRefusal:
         """Take saved work through the submission gate."""
         resumed = self.workspace.resumed if self.workspace else None
         is_rejected = any(each.verdict == REJECT for each in self.task.verdicts.values())
         unchanged = resumed.commit if resumed and not saved.changed else saved.snapshot
         record = self.task.pull_request
-        delivered = record.pushed if record and record.commit == self.task.commit else None
+        delivered = record.last_pushed_commit if record and record.commit == self.task.commit else None
         if is_rejected and unchanged in (self.task.commit, delivered):
             return GateRefusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
-        body = commit_body(self.task.text, "" if self.summary == title else self.summary)
-        return await self._connection.call(
+        body = format_commit_body(self.task.text, "" if self.summary == title else self.summary)
+        return await self._connection.call_with_retries(
             lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
         )
 
-    def work(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
-        """What is to be tested, by the newest rules and acceptance command."""
-        board = self._connection.latest.board
+    def build_examined_work(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
+        """Describe the work to be tested, using the newest rules and acceptance command."""
+        board = self._connection.latest_snapshot.board
         diff, acceptance = ClassifiedDiff(submission.files, board.rules), board.tasks[self.name].acceptance or None
         return ExaminedWork(
             submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance
         )
 
-    async def test(
+    async def test_submission(
         self, examiner: Examiner, saved: SavedWork, submission: Submission
     ) -> Submission | ExaminationFailure:
-        """The submission with its evidence, unless it fails the check or its acceptance command."""
-        work = self.work(saved, submission)
+        """Test the submission, and return it with its evidence.
+
+        Return the failure if it fails the check or its acceptance command.
+        """
+        work = self.build_examined_work(saved, submission)
         results = await examiner.examine(work)
         if isinstance(results, ExaminationFailure):
             return results
         own = conclusions.find_attempt_findings(
-            self.summary, self.denied, self._ignored_sources(saved, work.diff.paths)
+            self.summary, self.denied, self._list_ignored_sources(saved, work.diff.paths)
         )
-        evidence = conclusions.build_evidence(self._connection.latest.board.tasks[self.name], work.diff, results, own)
-        return replace(submission, holds=notes((*evidence.holds, *submission.holds)), evidence=evidence)
+        evidence = conclusions.build_evidence(
+            self._connection.latest_snapshot.board.tasks[self.name], work.diff, results, own
+        )
+        return replace(submission, holds=limit_board_notes((*evidence.holds, *submission.holds)), evidence=evidence)
 
-    def explained(self, reason: str, saved: SavedWork, submission: Submission | None = None) -> str:
-        """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
-        ignored = self._ignored_sources(saved, self.work(saved, submission).diff.paths) if submission else saved.ignored
+    def add_failure_hints(self, reason: str, saved: SavedWork, submission: Submission | None = None) -> str:
+        """Return the reason for a failure, followed by its possible causes: ignored source files and denied
+        commands.
+        """
+        ignored = (
+            self._list_ignored_sources(saved, self.build_examined_work(saved, submission).diff.paths)
+            if submission
+            else saved.ignored
+        )
         found = conclusions.find_attempt_findings("", self.denied, ignored)
-        lines = [reason, *(f"Note that {sentence(each, 3)}" for each in found)]
+        lines = [reason, *(f"Note that {format_finding(each, 3)}" for each in found)]
         if self.denied:  # the next agent reads this too
-            lines.append(f"For the user: {how_to_allow(is_untrusted(self.task, self.board.tasks))}")
+            lines.append(f"For the user: {advise_on_denied_commands(is_untrusted_task(self.task, self.board.tasks))}")
         return "\n".join(lines)[: limits.TEXT_CHARS_MAX]
 
-    def _ignored_sources(self, saved: SavedWork, changed: Sequence[str]) -> list[str]:
-        """The source files that this attempt or an earlier one has written, and that git has kept out of the work."""
+    def _list_ignored_sources(self, saved: SavedWork, changed: Sequence[str]) -> list[str]:
+        """Return the source files that this attempt or an earlier one wrote, and that git has kept out of the work."""
         resumed = self.workspace.resumed if self.workspace else None
-        earlier = ignored_earlier(self.task, resumed.ignored) if resumed else []
-        return sorted({*saved.ignored, *still_missing(earlier, changed)})
+        earlier = list_previously_ignored_sources(self.task, resumed.ignored) if resumed else []
+        return sorted({*saved.ignored, *list_still_missing_sources(earlier, changed)})
 
     async def count_failed_try(self, reason: str) -> bool:
-        """Count a try, and keep the claim. False if it was the last one, or the statechart is too old for that."""
+        """Count a failed try, and keep the claim.
+
+        Return False if it was the last try, or if the statechart is too old for that.
+        """
         send_back = partial(self._connection.board.send_back, self.name)
-        outcome = await self._connection.step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
+        outcome = await self._connection.propose_step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
         if is_refused_by(outcome, "task_held") or not (
             is_chart_too_old(outcome) or is_refused_by(outcome, "another_try_left")
         ):
-            check_accepted(outcome)
+            raise_unless_accepted(outcome)
         return isinstance(outcome, Accepted)
 
     async def publish(self, saved: SavedWork, submission: Submission | None = None) -> str | None:
@@ -334,57 +380,69 @@ class Attempt:
         Raises:
             ContentRefused: the remote does not take the submission.
         """
-        await self.heartbeat()
-        branch = await self._publish(saved, submission, owner=True)
+        await self.send_heartbeat()
+        branch = await self._publish_to_repository(saved, submission, owner=True)
         if submission and self.workspace and saved == self._saved:  # the agent goes on if the board refuses it
             self.workspace.note_submission(saved, submission.commit)
         return branch
 
-    async def publish_aside(self, saved: SavedWork) -> str | None:
-        """Put saved work on a branch of its own, since somebody else may have the task. Returns the branch."""
+    async def publish_on_separate_branch(self, saved: SavedWork) -> str | None:
+        """Put saved work on a separate branch, since somebody else may hold the task, and return that branch."""
         if self._published is not None and self._published.saved == saved:
             return self._published.branch
-        return await self._publish(saved, None, owner=False)
+        return await self._publish_to_repository(saved, None, owner=False)
 
-    async def _publish(self, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
-        latest = self._connection.latest.board.tasks.get(self.name, self.task)  # its request may have been found since
-        rework, protected = delivered_commit(latest) is not None, self._connection.latest.board.rules.protected or ()
+    async def _publish_to_repository(
+        self, saved: SavedWork, submission: Submission | None, *, owner: bool
+    ) -> str | None:
+        latest = self._connection.latest_snapshot.board.tasks.get(
+            self.name, self.task
+        )  # its request may have been found since
+        rework, protected = (
+            get_delivered_commit(latest) is not None,
+            self._connection.latest_snapshot.board.rules.protected or (),
+        )
         publish = partial(self._repository.publish, owner=owner, rework=rework, protected=protected)
         try:
-            self._published = Published(
-                saved, await self._connection.call(lambda: publish(self.name, saved, submission))
+            self._published = PublishedWork(
+                saved, await self._connection.call_with_retries(lambda: publish(self.name, saved, submission))
             )
         except NotPushed as error:
             if submission and isinstance(error, ContentRefused):
                 raise
-            self._published = Published(saved, None, error)
+            self._published = PublishedWork(saved, None, error)
         return self._published.branch
 
     @property
-    def why_not_pushed(self) -> str | None:
-        """Where the work is and why, if it was not pushed when it was last published."""
+    def unpushed_reason(self) -> str | None:
+        """Return where the work is and why, if it was not pushed when it was last published."""
         error = self._published.not_pushed if self._published else None
         if error is None:
             return None
-        return f"the work is not pushed, and stays on {self._repository.machine}: {one_line(error.reason)}"
+        return f"the work is not pushed, and stays on {self._repository.machine}: {to_one_line(error.reason)}"
 
-    def _unpushed(self, work: Submission) -> tuple[Submission, Unpushed | None]:
-        """The submission with the holds that the scan has added, and what the board must know if it was not pushed."""
+    def _apply_push_failure(self, work: Submission) -> tuple[Submission, Unpushed | None]:
+        """Return the submission with the holds that the push scan added, and the details for the board if it was
+        not pushed.
+        """
         error = self._published.not_pushed if self._published and work.commit else None
         if error is None:
             return work, None
         cause = PushCause.WITHHELD if isinstance(error, PushWithheld) else PushCause.REFUSED
-        holds = notes((*work.holds, *error.findings)) if isinstance(error, PushWithheld) else work.holds
-        reason = head(error.reason, limits.TEXT_CHARS_MAX)
+        holds = limit_board_notes((*work.holds, *error.findings)) if isinstance(error, PushWithheld) else work.holds
+        reason = sanitize_head(error.reason, limits.TEXT_CHARS_MAX)
         return replace(work, holds=holds), Unpushed(self._repository.machine, cause.value, reason)
 
     @property
     def is_published(self) -> bool:
-        """Whether the workspace, as it was last saved, holds nothing that is not on a branch."""
+        """Return whether everything in the workspace, as it was last saved, is on a branch."""
         return self.workspace is None or (self._published is not None and self._published.saved == self._saved)
 
-    async def close(self) -> None:
-        """Delete the workspace, unless it holds work that is not on a branch. Then ``Repository.recover`` does both."""
+    async def close_workspace(self) -> None:
+        """Delete the workspace, unless it holds work that is not on a branch.
+
+        In that case, ``Repository.recover`` later saves and deletes it.
+        """
         if self.workspace is not None and self.is_published:
             workspace, self.workspace = self.workspace, None
             await workspace.remove()
@@ -392,13 +450,13 @@ class Attempt:
     # --- the end ------------------------------------------------------------------------------------------------------
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
-        """Hand in a published submission, or the address of a result that is not in the repository.
+        """Submit published work, or the address of a result that is not in the repository.
 
         Raises:
-            MessageUnread: a message has come that the agent has not had.
+            MessageUnread: a message has arrived that the agent has not received.
         """
-        work, unpushed = self._unpushed(submission or Submission(commit="", size=""))
-        board, step, report = self._connection.board, self._connection.step, self._report()
+        work, unpushed = self._apply_push_failure(submission or Submission(commit="", size=""))
+        board, step, report = self._connection.board, self._connection.propose_step, self._build_report()
         done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
         done, found = partial(done, runs=work.evidence.runs, base=work.base, change=work.change), work.evidence.findings
         in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found, unpushed=unpushed)
@@ -412,56 +470,65 @@ class Attempt:
                 lambda key: done(note=FORBIDDEN_TEXT_PLACEHOLDER, holds=holds, findings=kinds, idem_key=key)
             )
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
-            reason = f"{work.holds[0]}; it cannot be held for a person's approval: {why_not(outcome)}"
-            await self.end(outcomes.failure(reason))
-            raise NotAccepted(Refused(outcome.code, (reason,)))
+            reason = f"{work.holds[0]}; it cannot be held for a person's approval: {explain_unaccepted_step(outcome)}"
+            await self.give_back(outcomes.build_failed_ending(reason))
+            raise StepNotAccepted(Refused(outcome.code, (reason,)))
         if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
-        check_accepted(outcome)
+        raise_unless_accepted(outcome)
 
-    async def end(self, ending: Ending) -> None:
-        """Give the task back, and say how the attempt ended."""
-        board, take = self._connection.board, self._connection.step_with_text
-        if (why := self.why_not_pushed) and ending.outcome != AttemptOutcome.QUESTION:
-            ending = ending._replace(reason=head(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX))
+    async def give_back(self, ending: Ending) -> None:
+        """Give the task back, and record how the attempt ended."""
+        board, take = self._connection.board, self._connection.propose_step_with_text
+        if (why := self.unpushed_reason) and ending.outcome != AttemptOutcome.QUESTION:
+            ending = ending._replace(reason=sanitize_head(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX))
         outcome = await take(
-            lambda text, key: board.end_attempt(self.name, ending._replace(reason=text), self._report(), idem_key=key),
+            lambda text, key: board.end_attempt(
+                self.name, ending._replace(reason=text), self._build_report(), idem_key=key
+            ),
             ending.reason,
         )
-        check_accepted(outcome)
+        raise_unless_accepted(outcome)
 
-    async def report_late(self, *, slept: bool) -> None:
-        """Complete the record of an attempt that has lost its claim. If the machine slept, that costs no try."""
+    async def report_lost_claim(self, *, slept: bool) -> None:
+        """Complete the record of an attempt that has lost its claim.
+
+        If the machine slept, it does not count as a failed attempt.
+        """
         cause = AttemptCause.SLEEP if slept else ""
         ending = Ending(AttemptOutcome.INTERRUPTED, "the agent had lost its claim", cause)
-        await record(
-            self._connection, self._agent, self.name, AttemptRole.WORK, self.started_ms, ending, self._report()
+        await record_attempt(
+            self._connection, self._agent, self.name, AttemptRole.WORK, self.started_ms, ending, self._build_report()
         )
 
-    def _report(self) -> Report:
+    def _build_report(self) -> Report:
         base = self.workspace.base if self.workspace else ""
         report = Report(self.number, base, self.merges, self.wrote, messages=self.messages, kind=self._agent.kind)
-        return report_of(self.executions, report)
+        return complete_report(self.executions, report)
 
 
-def delivered_commit(task: BoardTask) -> str | None:
-    """The commit that was delivered to the task's pull request, if that is open or could be reopened."""
-    return task.pull_request.pushed if task.pull_request and task.pull_request.state != PullState.MERGED else None
+def get_delivered_commit(task: BoardTask) -> str | None:
+    """Return the commit that was pushed to the task's pull request, if that is open or could be reopened."""
+    return (
+        task.pull_request.last_pushed_commit
+        if task.pull_request and task.pull_request.state != PullState.MERGED
+        else None
+    )
 
 
-def usage_of(executions: Sequence[Execution]) -> Usage:
-    """What these runs have used together."""
-    return reduce(budgets.plus, (each.usage for each in executions), Usage())
+def sum_execution_usage(executions: Sequence[Execution]) -> Usage:
+    """Return the total usage of these runs."""
+    return reduce(budgets.add_usage, (each.usage for each in executions), Usage())
 
 
-def report_of(executions: Sequence[Execution], report: Report) -> Report:
-    """The report with the usage of these runs, and the transcript of the first, which its follow-ups continue."""
+def complete_report(executions: Sequence[Execution], report: Report) -> Report:
+    """Add to the report the usage of these runs, and the transcript of the first run, which its follow-ups continue."""
     transcript = executions[0].transcript_hash if executions else ""
-    return report._replace(usage=usage_of(executions), transcript=transcript)
+    return report._replace(usage=sum_execution_usage(executions), transcript=transcript)
 
 
-async def record(
-    connection: Connection,
+async def record_attempt(
+    connection: AgentConnection,
     agent: AgentIdentity,
     task: str,
     role: AttemptRole,
@@ -469,9 +536,11 @@ async def record(
     ending: Ending,
     report: Report,
 ) -> None:
-    """Record an attempt that does not move its task. A refusal is ignored: nothing depends on the record."""
+    """Record an attempt that does not change its task's state. Ignore a refusal, since nothing depends on the
+    record.
+    """
     report = report._replace(kind=agent.kind)
-    await connection.step_with_text(
+    await connection.propose_step_with_text(
         lambda text, key: connection.board.record_attempt(
             task, ending._replace(reason=text), report, role=role, agent=agent.public_name, started_ms=began_ms,
             idem_key=key,
@@ -480,18 +549,20 @@ async def record(
     )  # fmt: skip
 
 
-async def _claim(agent: AgentIdentity, connection: Connection, name: str) -> Seen:
+async def _claim_task(agent: AgentIdentity, connection: AgentConnection, name: str) -> BoardSnapshot:
     """Claim a task, and return the board as it is afterwards."""
     claim, lease = connection.board.claim, connection.lease
-    outcome = await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key))
-    check_accepted(outcome)
-    board = await connection.read()
+    outcome = await connection.propose_step(
+        lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key)
+    )
+    raise_unless_accepted(outcome)
+    board = await connection.read_board()
     if (board.tasks[name].state, board.tasks[name].owner) != (TaskState.CLAIMED, connection.principal):
-        raise ClaimLost.because(f"task {name} is {board.tasks[name].state} by now")
+        raise ClaimLost.from_reason(f"task {name} is {board.tasks[name].state} by now")
     return board
 
 
-def check_accepted(outcome: Outcome) -> None:
-    """Raise ``ClaimLost`` or ``NotAccepted`` unless the board has taken a step."""
+def raise_unless_accepted(outcome: Outcome) -> None:
+    """Raise ``ClaimLost`` or ``StepNotAccepted`` unless the board has accepted the step."""
     if not isinstance(outcome, Accepted):
-        raise (ClaimLost if is_refused_by(outcome, *_CLAIM_GUARDS) else NotAccepted)(outcome)
+        raise (ClaimLost if is_refused_by(outcome, *_CLAIM_GUARD_NAMES) else StepNotAccepted)(outcome)

@@ -1,4 +1,4 @@
-"""An agent's connection to the board and to the remote, either of which may be away for a while."""
+"""Connects an agent to the board and to the remote, either of which may be temporarily unavailable."""
 
 from __future__ import annotations
 
@@ -11,36 +11,38 @@ from cluster.agents.steps import propose_with_text
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
-from swoosh.client.board_view import BoardView
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.board_view import BoardCache
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
 
 HEARTBEAT_SECONDS_MAX = 20.0
-"""An agent is heard from this often, also while its project is paused: after a pause, claims last for 60 seconds."""
+"""An agent sends a heartbeat at least this often, even while its project is paused: after a pause, claims last for
+60 seconds.
+"""
 
 T = TypeVar("T")
 
 
-class SharedView:
-    """What the agents of one process know of the board. Each read by one of them brings it up to date for all."""
+class SharedBoardView:
+    """Holds the copy of the board that the agents of one process share. A read by any of them updates it for all."""
 
     def __init__(self) -> None:
-        self.board = BoardView()
-        self.latest: Snapshot | None = None
+        self.board = BoardCache()
+        self.latest: FullBoardSnapshot | None = None
 
-    async def read(self, client: Client, project: str) -> Snapshot:
-        """Read the board, and keep it as the latest. Raises what ``Board.read`` raises."""
+    async def read(self, client: Client, project: str) -> FullBoardSnapshot:
+        """Read the board, and keep it as the latest snapshot. Raise the same errors as ``Board.read``."""
         self.latest = await Board(client, project, self.board).snapshot()
         return self.latest
 
 
-class Connection:
-    """Makes one agent's calls.
+class AgentConnection:
+    """Makes one agent's calls to the cluster and the remote.
 
     Args:
         lease: for how many seconds a claim lasts without a heartbeat.
-        waiting: is told what the agent waits for. With it, a call is repeated until it has a final answer, however long
-            that takes. Without it, a call is made once, and raises or returns what it gets.
+        waiting: is told what the agent waits for. With it, a call is retried until it has a final response, however
+            long that takes. Without it, a call is made once, and raises or returns what it gets.
         view: the view of the board that it shares with other agents.
     """
 
@@ -51,38 +53,41 @@ class Connection:
         clock: Clock,
         lease: float,
         waiting: Callable[[str], None] | None = None,
-        view: SharedView | None = None,
+        view: SharedBoardView | None = None,
     ) -> None:
-        self._view = view or SharedView()
+        self._view = view or SharedBoardView()
         self.board, self.principal = CompatibleBoard(client, project, self._view.board), client.principal
         self.clock, self.lease, self._waiting = clock, lease, waiting
 
     @property
     def heartbeat_seconds(self) -> float:
-        """The time between two heartbeats."""
+        """Return the interval between two heartbeats."""
         return min(HEARTBEAT_SECONDS_MAX, self.lease / 3)
 
     @property
     def now_ms(self) -> int:
-        """The wall clock, in milliseconds since 1970."""
+        """Return the current time in milliseconds since 1970."""
         return self.clock.wall_us() // 1000
 
-    async def read(self) -> Seen:
-        """The board."""
-        return (await self.snapshot()).board
+    async def read_board(self) -> BoardSnapshot:
+        """Read the current board from the cluster."""
+        return (await self.read_snapshot()).board
 
-    async def snapshot(self) -> Snapshot:
-        """The board, the merge queue and the usage."""
-        return await self.call(lambda: self._view.read(self.board.client, self.board.project))
+    async def read_snapshot(self) -> FullBoardSnapshot:
+        """Read the board, the merge queue and the usage from the cluster."""
+        return await self.call_with_retries(lambda: self._view.read(self.board.client, self.board.project))
 
     @property
-    def latest(self) -> Snapshot:
-        """The newest snapshot that this agent, or one that shares its view, has read."""
+    def latest_snapshot(self) -> FullBoardSnapshot:
+        """Return the newest snapshot that this agent, or one that shares its view, has read."""
         assert self._view.latest is not None, "an agent reads the board before it does anything"
         return self._view.latest
 
-    async def step(self, take: Callable[[str | None], Awaitable[Outcome]]) -> Outcome:
-        """Take a step. ``take`` gets the idempotency key, so that a repeated step is applied only once."""
+    async def propose_step(self, take: Callable[[str | None], Awaitable[Outcome]]) -> Outcome:
+        """Propose a step, with retries.
+
+        ``take`` gets the idempotency key, so that a repeated step is applied only once.
+        """
         key: str | None = None
 
         async def again() -> Outcome:
@@ -91,14 +96,19 @@ class Connection:
             key = outcome.idem_key if isinstance(outcome, Unknown) else key
             return outcome
 
-        return await self.call(again)
+        return await self.call_with_retries(again)
 
-    async def step_with_text(self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str) -> Outcome:
-        """As ``step``, for one that puts text from an agent on the board. ``take`` gets the text and the key."""
-        return await propose_with_text(lambda allowed: self.step(lambda key: take(allowed, key)), text)
+    async def propose_step_with_text(self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str) -> Outcome:
+        """Propose a step that puts an agent's text on the board, as ``propose_step`` does.
 
-    async def call(self, call: Callable[[], Awaitable[T]]) -> T:
-        """The answer of the cluster or the remote.
+        ``take`` gets the text and the idempotency key.
+        """
+        return await propose_with_text(lambda allowed: self.propose_step(lambda key: take(allowed, key)), text)
+
+    async def call_with_retries(self, call: Callable[[], Awaitable[T]]) -> T:
+        """Call the cluster or the remote, and return the response.
+
+        With a ``waiting`` callback, retry until the response is final.
 
         Raises:
             Rejected: the project has ended.
@@ -111,7 +121,7 @@ class Connection:
                 answer = await call()
                 if isinstance(answer, Refused) and answer.code == Code.TERMINATED:
                     raise Rejected(answer.code, answer.reasons)
-                if not isinstance(answer, Unknown | Refused) or _is_final(answer):
+                if not isinstance(answer, Unknown | Refused) or _is_final_refusal(answer):
                     return answer
                 why = f"the cluster: {answer.reason if isinstance(answer, Unknown) else answer}"
             except Unavailable as error:
@@ -119,11 +129,14 @@ class Connection:
             except RemoteUnavailable as error:
                 why = f"the remote: {error}"
             self._waiting(f"waits for {why}")
-            await self.clock.sleep(pauses.failed())
+            await self.clock.sleep(pauses.next_pause_seconds())
 
 
-def _is_final(answer: Outcome) -> bool:
-    """Whether this is a refusal that holds until somebody changes the request or the board. A quarantine ends."""
+def _is_final_refusal(answer: Outcome) -> bool:
+    """Return whether this is a refusal that holds until somebody changes the request or the board.
+
+    A quarantine is only temporary.
+    """
     if not isinstance(answer, Refused) or (answer.code == Code.QUARANTINED and not answer.findings):
         return False
     return not answer.retryable or answer.code == Code.GUARD_REJECTED

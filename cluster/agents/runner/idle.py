@@ -1,4 +1,7 @@
-"""Agents that wait for work. They share one timer and are woken one by one, so that their number costs nothing."""
+"""Manages the agents that wait for work.
+
+They share one timer and are woken one by one, so that their number costs nothing.
+"""
 
 from __future__ import annotations
 
@@ -6,36 +9,36 @@ import asyncio
 from math import inf
 from typing import Generic, TypeVar
 
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Clock, TimerHandle
 
-IDLE_SECONDS = 60.0
-"""One of the idle agents reads the board at least this often, in case the news was missed."""
+IDLE_POLL_SECONDS = 60.0
+"""One of the idle agents reads the board at least this often, in case a change was missed."""
 
-A = TypeVar("A")
+AgentT = TypeVar("AgentT")
 
 
-class IdleAgents(Generic[A]):
-    """The idle agents of one pool and role, in the order in which they became idle."""
+class IdleAgents(Generic[AgentT]):
+    """Holds the idle agents of one pool and role, in the order in which they became idle."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._resting: dict[A, asyncio.Future[None]] = {}
-        self._timer: Handle | None = None
+        self._resting: dict[AgentT, asyncio.Future[None]] = {}
+        self._timer: TimerHandle | None = None
         self._due = inf
         self._needs_a_read = False
         """Whether ``wake_first`` was called, and no agent has begun to read the board since."""
 
     @property
-    def agents(self) -> list[A]:
-        """Those that rest now."""
+    def agents(self) -> list[AgentT]:
+        """Return the agents that are waiting now."""
         return list(self._resting)
 
-    async def rest(self, agent: A, seconds: float) -> None:
-        """Return when the agent is woken. After ``seconds`` at the latest, one of the idle agents is."""
+    async def wait_until_woken(self, agent: AgentT, seconds: float) -> None:
+        """Wait until the agent is woken. After ``seconds`` at the latest, one of the idle agents is woken."""
         if self._needs_a_read:
             return
         woken = self._resting[agent] = asyncio.get_running_loop().create_future()
-        self._wake_first_within(min(seconds, IDLE_SECONDS))
+        self._wake_first_within(min(seconds, IDLE_POLL_SECONDS))
         try:
             await woken
         finally:
@@ -43,19 +46,19 @@ class IdleAgents(Generic[A]):
             if not self._resting:
                 self._stop_timer()
 
-    def wake(self, agent: A) -> None:
-        """Wake an agent that rests."""
+    def wake(self, agent: AgentT) -> None:
+        """Wake a waiting agent."""
         woken = self._resting.pop(agent)
         if not woken.cancelled():
             woken.set_result(None)
 
     def wake_first(self) -> None:
-        """Have one agent read the board: the one that has rested longest, or else the next one that wants to rest."""
+        """Make one agent read the board: the one that has waited longest, or else the next one that starts to wait."""
         if self._resting and not self._needs_a_read:
             self.wake(next(iter(self._resting)))
         self._needs_a_read = True
 
-    def begin_read(self) -> None:
+    def mark_read_started(self) -> None:
         """Note that an agent begins to read the board. It will see all that has happened so far."""
         self._needs_a_read = False
 
@@ -74,7 +77,7 @@ class IdleAgents(Generic[A]):
         self._stop_timer()
         self.wake_first()
         if self._resting:
-            self._wake_first_within(IDLE_SECONDS)
+            self._wake_first_within(IDLE_POLL_SECONDS)
 
     def _stop_timer(self) -> None:
         if self._timer is not None:

@@ -22,12 +22,15 @@ from swoosh.state import AttemptRole
 from swoosh.text import parse_json
 
 SAMPLE_SECONDS, SAMPLE_SECONDS_WITH_LIMIT = 1.0, 0.2
-_Peaks = dict[str, dict[AttemptRole, list[int]]]
+_PeaksByProgramAndRole = dict[str, dict[AttemptRole, list[int]]]
 
 
 @dataclass(eq=False, slots=True)
-class Measurement:
-    """One attempt of the ``program``. ``commands`` are the process ids of those that run for it now."""
+class AttemptMemoryUsage:
+    """Tracks the memory use of one attempt of the ``program``.
+
+    ``commands`` are the process ids of the commands now running for it.
+    """
 
     program: str
     role: AttemptRole
@@ -35,81 +38,86 @@ class Measurement:
     used: int = 0
     peak: int = 0
     is_typical: bool = False
-    """It has done a whole task or review, so later ones can be expected to take as much."""
+    """Says that the attempt completed a whole task or review, so later ones can be expected to use as much memory."""
 
 
-class Memory:
-    """The memory of all agents of a process, which together may take up to ``limit`` bytes.
+class MemoryTracker:
+    """Tracks the memory of all agents of a process, which together may use up to ``limit`` bytes.
 
-    The peaks of the programs that are ``coding_agents`` are kept in ``file`` for later runs. Those of other programs
+    The peaks of the programs that are ``coding_agents`` are stored in ``file`` for later runs. Those of other programs
     are not, because a name such as ``sh`` may stand for something else next time.
     """
 
     def __init__(self, limit: int | None, coding_agents: Collection[str], file: Path) -> None:
         self._limit, self._coding_agents, self._file = limit, coding_agents, file
-        self._peaks = {name: peaks for name, peaks in self._stored().items() if name in coding_agents}
-        self._running: list[Measurement] = []
+        self._peaks = {name: peaks for name, peaks in self._load_stored_peaks().items() if name in coding_agents}
+        self._running: list[AttemptMemoryUsage] = []
         self._has_begun = asyncio.Event()
 
-    def why_no_room(self, program: str, role: AttemptRole) -> str | None:
-        """Why one more attempt of this program must wait. None if it fits."""
+    def explain_memory_shortage(self, program: str, role: AttemptRole) -> str | None:
+        """Return why another attempt of this program must wait for memory, or None if it fits."""
         kinds = {(program, role), *((each.program, each.role) for each in self._running)}
-        expected = {kind: self._expected(*kind) for kind in kinds}
-        shares = [policy.Share(each.used, expected[each.program, each.role]) for each in self._running]
-        return policy.why_no_room(expected[program, role], shares, system.available_memory(), self._limit)
+        expected = {kind: self._estimate_peak_bytes(*kind) for kind in kinds}
+        shares = [policy.AttemptMemory(each.used, expected[each.program, each.role]) for each in self._running]
+        return policy.explain_memory_shortage(
+            expected[program, role], shares, system.measure_available_memory(), self._limit
+        )
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether the machine has so little left that a program may have failed for that reason."""
-        return system.available_memory() < policy.RESERVE
+        """Return whether the machine has so little free memory that a program may have failed for that reason."""
+        return system.measure_available_memory() < policy.RESERVED_MEMORY_BYTES
 
     @contextmanager
-    def measuring(self, program: str, role: AttemptRole) -> Iterator[Measurement]:
-        """Count the commands that the block runs as one attempt."""
+    def measure_attempt(self, program: str, role: AttemptRole) -> Iterator[AttemptMemoryUsage]:
+        """Measure the commands that the block runs as one attempt."""
         with process.track_commands() as commands:
-            self._running.append(attempt := Measurement(program, role, commands))
+            self._running.append(attempt := AttemptMemoryUsage(program, role, commands))
             self._has_begun.set()
             try:
                 yield attempt
             finally:
                 self._running.remove(attempt)
-                if attempt.peak > (0 if attempt.is_typical else self._expected(program, role)):
-                    self._remember(attempt)
+                if attempt.peak > (0 if attempt.is_typical else self._estimate_peak_bytes(program, role)):
+                    self._record_peak(attempt)
 
-    async def watch(self, clock: Clock) -> None:
+    async def sample_periodically(self, clock: Clock) -> None:
         """Measure the running attempts, until this is cancelled."""
         while await self._has_begun.wait():
             while self._running:
                 await clock.sleep(SAMPLE_SECONDS if self._limit is None else SAMPLE_SECONDS_WITH_LIMIT)
-                self.sample()
+                self.sample_once()
             self._has_begun.clear()
 
-    def sample(self) -> None:
+    def sample_once(self) -> None:
         """Measure the running attempts once."""
-        trees = system.memory_of_trees({pid for attempt in self._running for pid in attempt.commands})
+        trees = system.measure_process_tree_memory({pid for attempt in self._running for pid in attempt.commands})
         for attempt in self._running:
             attempt.used = sum(trees[pid].now for pid in attempt.commands)
             attempt.peak = max(attempt.peak, sum(trees[pid].peak for pid in attempt.commands))
 
-    def _expected(self, program: str, role: AttemptRole) -> int:
-        """Until a review is measured, it counts like an attempt at a task."""
+    def _estimate_peak_bytes(self, program: str, role: AttemptRole) -> int:
+        """Estimate the peak memory of an attempt.
+
+        Until a review has been measured, assume that it needs as much as work on a task.
+        """
         peaks = self._peaks.get(program, {})
         running = (each.peak for each in self._running if (each.program, each.role) == (program, role))
-        assumed = policy.ASSUMED if program in self._coding_agents or self._limit else 0
-        return policy.expected(peaks.get(role) or peaks.get(AttemptRole.WORK, []), running, assumed)
+        assumed = policy.DEFAULT_ATTEMPT_BYTES if program in self._coding_agents or self._limit else 0
+        return policy.estimate_attempt_memory(peaks.get(role) or peaks.get(AttemptRole.WORK, []), running, assumed)
 
-    def _remember(self, attempt: Measurement) -> None:
+    def _record_peak(self, attempt: AttemptMemoryUsage) -> None:
         peaks = self._peaks.setdefault(attempt.program, {})
-        peaks[attempt.role] = [*peaks.get(attempt.role, []), attempt.peak][-policy.PEAKS_KEPT :]
+        peaks[attempt.role] = [*peaks.get(attempt.role, []), attempt.peak][-policy.MEMORY_PEAKS_KEPT :]
         if attempt.program in self._coding_agents:
-            stored = self._stored()
+            stored = self._load_stored_peaks()
             stored.setdefault(attempt.program, {})[attempt.role] = peaks[attempt.role]
             with suppress(OSError):
                 self._file.write_text(json.dumps(stored))
 
-    def _stored(self) -> _Peaks:
-        """If the file is missing or damaged, the peaks are measured again."""
+    def _load_stored_peaks(self) -> _PeaksByProgramAndRole:
+        """Load the stored peaks. Return none if the file is missing or damaged, so that they are measured again."""
         try:
-            return msgspec.convert(parse_json(self._file.read_text()), _Peaks)
+            return msgspec.convert(parse_json(self._file.read_text()), _PeaksByProgramAndRole)
         except (OSError, ValueError):
             return {}

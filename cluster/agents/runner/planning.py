@@ -1,7 +1,8 @@
-"""An attempt at a goal: the agent reads the repository, and writes a proposal into a file of its workspace.
+"""Implements an attempt at a goal: the agent reads the repository, and writes a proposal into a file of its workspace.
 
-The workspace is never saved, so nothing that the agent changes there can be submitted. A proposal with faults goes back
-to the agent in a follow-up run. Only if it still has faults after ``CORRECTIONS`` of those does the attempt fail.
+The workspace is never saved, so nothing that the agent changes there can be submitted. An invalid proposal goes back to
+the agent in a follow-up run. The attempt fails only if the proposal is still invalid after ``CORRECTION_RUNS_MAX`` of
+those.
 """
 
 from __future__ import annotations
@@ -11,120 +12,133 @@ from pathlib import Path
 
 from cluster.agents.interfaces import SavedWork, ShellAccess, Submission, Workspace
 from cluster.agents.policy.attempts import outcomes
-from cluster.agents.policy.attempts.outcomes import Circumstances, Finished
+from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
 from cluster.agents.policy.plans import proposals
-from cluster.agents.policy.plans.proposals import Proposal
-from cluster.agents.policy.runs import Run, Unavailability
-from cluster.agents.policy.text import counted
+from cluster.agents.policy.plans.proposals import ParsedProposal
+from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
+from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.runner import planning_prompt
-from cluster.agents.runner.attempt import Attempt, MessageUnread, NotAccepted, check_accepted
-from cluster.agents.runner.prompts import FollowUp
+from cluster.agents.runner.attempt import MessageUnread, StepNotAccepted, TaskAttempt, raise_unless_accepted
+from cluster.agents.runner.prompts import FollowUpRun
 from cluster.agents.steps import is_refused_by
 from swoosh.client import Refused
 from swoosh.client.tasks import Ending
 
-CORRECTIONS = 3
-FAULTS_TOLD = 30
-_FORBIDDEN = "the policy of the nodes forbids some of its text, such as a secret; leave that out"
+CORRECTION_RUNS_MAX = 3
+REPORTED_ERRORS_MAX = 30
+_FORBIDDEN_TEXT_ERROR = "the policy of the nodes forbids some of its text, such as a secret; leave that out"
 
 
-class ProposalRefused(NotAccepted):
-    """The board has refused a proposal, such as for an id that was taken a moment ago. The agent still has the goal."""
+class ProposalRefused(StepNotAccepted):
+    """Signals that the board has refused a proposal, for example because an id was just taken.
+
+    The agent still holds the goal.
+    """
 
 
 @dataclass(frozen=True, slots=True)
-class Faulty:
-    """The proposal has faults, which the next run is told."""
+class InvalidProposal:
+    """Reports that the proposal has errors, which the next run is told about."""
 
     summary: str
 
 
-class Planning(Attempt):
-    """An attempt whose task is a goal. It plans on ``commit``, or else on the target."""
+class PlanningAttempt(TaskAttempt):
+    """Manages an attempt whose task is a goal. It plans on ``commit``, or else on the target."""
 
     commit: str | None = None
-    _proposal = Proposal((), [])
-    """What the latest run has written."""
+    _proposal = ParsedProposal((), [])
+    """Holds the proposal that the latest run has written."""
     _faulty = 0
-    """How many runs have left a proposal with faults."""
+    """Counts the runs that have produced an invalid proposal."""
 
-    async def open(self) -> Workspace:
-        """Make the workspace. If the repository has a file with the proposal's name, that is no proposal."""
-        self.workspace = await self._connection.call(
+    async def open_workspace(self) -> Workspace:
+        """Create the workspace.
+
+        Delete any file of the repository that has the proposal's name, since it is not a proposal.
+        """
+        self.workspace = await self._connection.call_with_retries(
             lambda: self._repository.open_review(self._agent, self.name, self.commit, self.board.rules)
         )
-        self.workspace.unlink(proposals.FILE)
+        self.workspace.unlink(proposals.PROPOSAL_JSON_FILE)
         return self.workspace
 
     @property
-    def file(self) -> Path:
-        """Where the agent writes its proposal."""
+    def proposal_path(self) -> Path:
+        """Return the path where the agent writes its proposal."""
         assert self.workspace is not None, "the workspace is open"
-        return self.workspace.folder / proposals.FILE
+        return self.workspace.folder / proposals.PROPOSAL_JSON_FILE
 
-    async def save(self) -> SavedWork | None:
-        """Nothing is saved."""
+    async def save_work(self) -> SavedWork | None:
+        """Save nothing, because a planning workspace holds no work."""
         return None
 
     @property
     def is_published(self) -> bool:
-        """Always, since the workspace holds no work."""
+        """Return True, since the workspace holds no work."""
         return True
 
-    def prompt(self, shell: ShellAccess, follow_up: FollowUp | None) -> str:
-        """What the next run is told."""
-        snapshot, faults = self._connection.latest, self._proposal.faults[:FAULTS_TOLD]
-        labels = proposals.label_sets(snapshot, self._connection.now_ms)
-        return planning_prompt.planning(self.name, snapshot.board, labels, shell, follow_up, faults)
+    def build_prompt(self, shell: ShellAccess, follow_up: FollowUpRun | None) -> str:
+        """Build the prompt for the next planning run."""
+        snapshot, faults = self._connection.latest_snapshot, self._proposal.faults[:REPORTED_ERRORS_MAX]
+        labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
+        return planning_prompt.build_planning_prompt(self.name, snapshot.board, labels, shell, follow_up, faults)
 
-    async def examine(self, run: Run, *, slept: bool) -> Submission | Faulty | Ending | Unavailability:
-        """What follows from a run. A submission has no commit, and stands for the proposal."""
+    async def evaluate_run(
+        self, run: FinishedAgentRun, *, slept: bool
+    ) -> Submission | InvalidProposal | Ending | AgentUnavailability:
+        """Read the proposal, and decide what follows from a run.
+
+        A returned submission has no commit, and stands for the proposal.
+        """
         assert self.workspace is not None, "the workspace is open"
-        snapshot = await self._connection.snapshot()
-        data = self.workspace.read(proposals.FILE, proposals.FILE_BYTES_MAX + 1)
+        snapshot = await self._connection.read_snapshot()
+        data = self.workspace.read(proposals.PROPOSAL_JSON_FILE, proposals.PROPOSAL_FILE_BYTES_MAX + 1)
         # The agent is asked for a missing file. But a command that fails without writing one may be at fault itself.
         changed = data is not None or run.succeeded
-        about = Circumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
-        if not isinstance(result := outcomes.of_work(run, about), Finished):
-            self._proposal = Proposal((), [])
+        about = AttemptCircumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
+        if not isinstance(result := outcomes.decide_work_outcome(run, about), ReadyForSubmissionGate):
+            self._proposal = ParsedProposal((), [])
             return result
-        labels = proposals.label_sets(snapshot, self._connection.now_ms)
+        labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
         self._proposal = proposals.read_proposal(data, snapshot.board, labels)
         if not self._proposal.faults:
-            return Submission(commit="", size=f"a plan of {counted(len(self._proposal.tasks), 'task')}")
+            return Submission(commit="", size=f"a plan of {format_count_with_noun(len(self._proposal.tasks), 'task')}")
         self._faulty += 1
-        return Faulty(self._summary)
+        return InvalidProposal(self._error_summary)
 
     @property
-    def failure(self) -> Ending | None:
-        """How the attempt ends if it has had all its corrections."""
-        if self._faulty <= CORRECTIONS:
+    def final_failure(self) -> Ending | None:
+        """Return the attempt's failure if it has used up its corrections, and otherwise None."""
+        if self._faulty <= CORRECTION_RUNS_MAX:
             return None
-        return outcomes.failure(f"its plan was still not valid after {CORRECTIONS} corrections: {self._summary}")
+        return outcomes.build_failed_ending(
+            f"its plan was still not valid after {CORRECTION_RUNS_MAX} corrections: {self._error_summary}"
+        )
 
     @property
-    def _summary(self) -> str:
+    def _error_summary(self) -> str:
         first, *others = self._proposal.faults
-        return first + (f" (and {counted(len(others), 'more fault')})" if others else "")
+        return first + (f" (and {format_count_with_noun(len(others), 'more fault')})" if others else "")
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
-        """Hand in the proposal. A verdict names it by the number of this attempt.
+        """Submit the proposal. A verdict refers to it by the number of this attempt.
 
         Raises:
-            MessageUnread: a message has come that the agent has not had.
-            ProposalRefused: the next run must correct it.
+            MessageUnread: a message has arrived that the agent has not received.
+            ProposalRefused: the next run must correct the proposal.
         """
         board, tasks, name = self._connection.board, self._proposal.tasks, f"plan:{self.number}"
-        outcome = await self._connection.step_with_text(
+        outcome = await self._connection.propose_step_with_text(
             lambda said, key: board.done(
-                self.name, evidence=name, note=said, proposal=tasks, report=self._report(), idem_key=key
+                self.name, evidence=name, note=said, proposal=tasks, report=self._build_report(), idem_key=key
             ),
             note,
         )
         if isinstance(outcome, Refused) and is_refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
         if isinstance(outcome, Refused) and (outcome.findings or is_refused_by(outcome, "proposal_fits")):
-            faults = (_FORBIDDEN,) if outcome.findings else outcome.reasons or (str(outcome),)
-            self._proposal, self._faulty = Proposal(tasks, list(faults)), self._faulty + 1
+            faults = (_FORBIDDEN_TEXT_ERROR,) if outcome.findings else outcome.reasons or (str(outcome),)
+            self._proposal, self._faulty = ParsedProposal(tasks, list(faults)), self._faulty + 1
             raise ProposalRefused(outcome)
-        check_accepted(outcome)
+        raise_unless_accepted(outcome)

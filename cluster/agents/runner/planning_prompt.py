@@ -1,4 +1,4 @@
-"""What an agent is told when it plans for a goal. The rules at the top of prompts.py hold here too."""
+"""Builds the prompt for an agent that plans for a goal. The rules at the top of prompts.py apply here too."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ import json
 from collections.abc import Iterator, Sequence
 
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.policy.attempts.supervision import unread
+from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
-from cluster.agents.policy.text import one_line, short_line
+from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.runner import background, prompts
 from swoosh import limits
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL, BoardTask, TaskState
 
-TASKS_LISTED = 100
-"""So many unfinished tasks are named, and as many of the newest finished ones."""
+LISTED_TASKS_MAX = 100
+"""The prompt lists up to this many unfinished tasks, and as many of the newest finished ones."""
 
-_JOB = """\
+_PLANNING_INSTRUCTIONS = """\
 The above is a goal. Do not carry it out: plan it. Read the repository in this folder, and split the goal into tasks.
 Other agents will do them, several at a time. Each is told the goal and its own task, but not the rest of the plan. Each
 task is reviewed and merged by itself. So make it small enough to review, let it leave the project working, and say in
@@ -41,59 +41,61 @@ Write the plan into the file {file} in this folder. Whatever else you change her
 - `after`: the tasks that must be merged first, of this plan or on the board. Name only those that it really needs.
 - `priority`: from 0 (most urgent) to {lowest}; {normal} is normal.
 - `files`: the files or folders that it will probably touch, as paths from the top of the repository."""
-_ENDINGS = """\
+_CLOSING_INSTRUCTIONS = """\
 End with a short summary of the plan for the person who reviews it.
 If you cannot plan this, end with the line `GIVING UP: ` and the reason.
 If you cannot go on without a decision that only a person can make, end with the line `QUESTION: ` and your question."""
 
 
-def planning(
+def build_planning_prompt(
     name: str,
-    board: Seen,
+    board: BoardSnapshot,
     label_sets: Sequence[Sequence[str]],
     shell: ShellAccess,
-    follow_up: prompts.FollowUp | None,
+    follow_up: prompts.FollowUpRun | None,
     faults: Sequence[str],
 ) -> str:
-    """The prompt for the goal ``name``. ``faults`` are those of the proposal that the run before has written.
+    """Build the prompt for the goal ``name``. ``faults`` are the errors in the proposal that the previous run wrote.
 
-    A follow-up is told everything again, since it may remember nothing.
+    A follow-up run gets the whole prompt again, since it may remember nothing.
     """
     task = board.tasks[name]
-    job = _JOB.format(
+    job = _PLANNING_INSTRUCTIONS.format(
         most=limits.PROPOSED_TASKS_MAX,
-        file=proposals.FILE,
-        example=json.dumps({"tasks": [proposals.EXAMPLE]}),
+        file=proposals.PROPOSAL_JSON_FILE,
+        example=json.dumps({"tasks": [proposals.EXAMPLE_PROPOSED_TASK]}),
         lowest=PRIORITY_LOWEST,
         normal=PRIORITY_NORMAL,
     )
     parts = [
-        prompts.about(task).rstrip(),
-        *background.answers(board.rules, task),
-        f"{job}\n{_labels(label_sets)}",
-        *_project(name, board, shell),
-        *_earlier_proposal(task),
-        *(_follow_up(task, follow_up, faults) if follow_up else ()),
-        _ENDINGS,
+        prompts.describe_task_with_history(task).rstrip(),
+        *background.format_project_answers(board.rules, task),
+        f"{job}\n{_format_label_instructions(label_sets)}",
+        *_format_project_context(name, board, shell),
+        *_format_earlier_proposal(task),
+        *(_format_follow_up(task, follow_up, faults) if follow_up else ()),
+        _CLOSING_INSTRUCTIONS,
     ]
     return "\n\n".join(parts) + "\n"
 
 
-def _labels(label_sets: Sequence[Sequence[str]]) -> str:
+def _format_label_instructions(label_sets: Sequence[Sequence[str]]) -> str:
     if not label_sets:
         return "- Give no labels, since no agent has any."
-    present = "; ".join(one_line(json.dumps(list(each), ensure_ascii=False)) for each in label_sets)
+    present = "; ".join(to_one_line(json.dumps(list(each), ensure_ascii=False)) for each in label_sets)
     return (
         "- `labels`: only an agent with all of them may take the task; any agent may take one without. The agents that"
         f" are there have these: {present}"
     )
 
 
-def _project(name: str, board: Seen, shell: ShellAccess) -> Iterator[str]:
-    """The tasks on the board, and the check. Titles that strangers wrote stay out."""
-    unfinished = [other for other in board.unfinished if other != name][:TASKS_LISTED]
-    finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][-TASKS_LISTED:]
-    if lines := [_listed(other, board.tasks[other]) for other in (*unfinished, *finished)]:
+def _format_project_context(name: str, board: BoardSnapshot, shell: ShellAccess) -> Iterator[str]:
+    """Yield paragraphs about the tasks on the board, and about the check. Leave out titles that strangers wrote."""
+    unfinished = [other for other in board.unfinished if other != name][:LISTED_TASKS_MAX]
+    finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][
+        -LISTED_TASKS_MAX:
+    ]
+    if lines := [_format_task_line(other, board.tasks[other]) for other in (*unfinished, *finished)]:
         more = len(board.tasks) - 1 - len(lines)
         yield "The board has these tasks. Do not plan their work again, and do not use their ids:"
         yield "\n".join([*lines, *[f"- and {more:,} more"] * bool(more)])
@@ -103,27 +105,27 @@ def _project(name: str, board: Seen, shell: ShellAccess) -> Iterator[str]:
         yield "Use your tools for reading and searching files. You need not run any program."
 
 
-def _listed(name: str, task: BoardTask) -> str:
+def _format_task_line(name: str, task: BoardTask) -> str:
     state = "dropped" if task.state == TaskState.DROPPED else "finished" if task.is_finished else "unfinished"
-    return f"- {name} ({state})" + ("" if task.outside else f": {short_line(task.title, 100)}")
+    return f"- {name} ({state})" + ("" if task.outside else f": {to_short_line(task.title, 100)}")
 
 
-def _earlier_proposal(task: BoardTask) -> Iterator[str]:
+def _format_earlier_proposal(task: BoardTask) -> Iterator[str]:
     if task.goal and task.goal.proposal:
         yield (
             "This plan was proposed earlier, and was not accepted. Change it as the reasons above ask, keep the rest,"
             " and write the whole new plan:"
         )
-        yield proposals.as_written(task.goal.proposal)
+        yield proposals.format_proposal_json(task.goal.proposal)
 
 
-def _follow_up(task: BoardTask, follow_up: prompts.FollowUp, faults: Sequence[str]) -> Iterator[str]:
+def _format_follow_up(task: BoardTask, follow_up: prompts.FollowUpRun, faults: Sequence[str]) -> Iterator[str]:
     yield "You have already worked on this plan, and the folder is as you left it."
     if follow_up.ending:
-        yield f"You ended with: {one_line(follow_up.ending.reason)}"
+        yield f"You ended with: {to_one_line(follow_up.ending.reason)}"
     if faults:
         yield "Your plan is not valid yet. Correct these faults in the file:"
-        yield "\n".join(f"- {one_line(fault)}" for fault in faults)
-    if messages := unread(task, follow_up.read):
-        yield prompts.new_messages(messages)
+        yield "\n".join(f"- {to_one_line(fault)}" for fault in faults)
+    if messages := list_unread_messages(task, follow_up.read):
+        yield prompts.format_new_messages(messages)
         yield "That is new to you. Act on it, and keep what is still right of your plan."

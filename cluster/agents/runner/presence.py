@@ -12,87 +12,91 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
-from cluster.agents.policy.attempts.pool import Presence, presence
-from cluster.agents.runner.pool import Agent
-from cluster.runtime.clock import within
-from cluster.runtime.together import end_all
+from cluster.agents.policy.attempts.pool import PoolPresence, decide_pool_presence
+from cluster.agents.runner.pool import PoolAgent
+from cluster.runtime.clock import run_with_timeout
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import ClientError, Refused, Unknown
 from swoosh.state import AttemptRole
 
 PRESENT_SECONDS, RENEW_SECONDS = 900, 600
 """For how long an announcement holds, and after what time it is repeated."""
-LOOK_SECONDS = 60.0
-"""How soon a lost announcement is repeated, and the end of the machine's sleep is noticed."""
-LEAVE_SECONDS = 2.0
-"""How long agents that end wait for the cluster to take note."""
+PRESENCE_POLL_SECONDS = 60.0
+"""A lost announcement is repeated, and the end of the machine's sleep is noticed, within this time."""
+LEAVE_TIMEOUT_SECONDS = 2.0
+"""Limits how long exiting agents wait for the cluster to record that they have left."""
 
 
 @asynccontextmanager
-async def announced(agents: Sequence[Agent]) -> AsyncIterator[None]:
-    """Keep the board informed of these agents while the block lasts. Those that only plan for one goal stay unknown."""
-    teams: dict[object, list[Agent]] = {}
+async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
+    """Keep the board informed about these agents during the block. Do not announce those that only plan for one
+    goal.
+    """
+    teams: dict[object, list[PoolAgent]] = {}
     for agent in agents:
         if agent.pool.options.only_goal is None:
             teams.setdefault((agent.pool, agent.role), []).append(agent)
-    announcers = [_Announcer(team) for team in teams.values()]
-    following = [asyncio.ensure_future(each.follow()) for each in announcers]
+    announcers = [_PresenceAnnouncer(team) for team in teams.values()]
+    following = [asyncio.ensure_future(each.announce_changes()) for each in announcers]
     try:
         yield
     finally:
-        await end_all(following)
-        await asyncio.gather(*(each.leave() for each in announcers))
+        await cancel_and_wait(following)
+        await asyncio.gather(*(each.announce_departure() for each in announcers))
 
 
-class _Announcer:
-    """The announcements for the agents of one pool and role. The first of them signs."""
+class _PresenceAnnouncer:
+    """Announces the presence of the agents of one pool and role. The first of them signs."""
 
-    def __init__(self, agents: Sequence[Agent]) -> None:
+    def __init__(self, agents: Sequence[PoolAgent]) -> None:
         self._agents, self._first, self._pool = agents, agents[0], agents[0].pool
-        self._told: Presence | None = Presence.GONE
+        self._told: PoolPresence | None = PoolPresence.GONE
         """What the board was told last. None if it is unknown whether that has arrived."""
         self._due_ms = 0
         self._is_listed = False
         """Whether the board may list the agents."""
 
-    async def follow(self) -> None:
-        """Announce each change, until this is cancelled."""
+    async def announce_changes(self) -> None:
+        """Announce each change of the agents' presence until cancelled."""
         while True:
-            state = self._state()
-            if state is Presence.GONE and not self._is_listed:
+            state = self._compute_presence()
+            if state is PoolPresence.GONE and not self._is_listed:
                 self._told = state
             elif state is not self._told or self._first.connection.now_ms >= self._due_ms:
-                await self._tell(state)
+                await self._send_announcement(state)
             if self._told is None:
-                await self._pool.clock.sleep(LOOK_SECONDS)
-            elif self._told is self._state():
-                await self._pool.changed[self._first.role].rest(self._pool.clock, LOOK_SECONDS)
+                await self._pool.clock.sleep(PRESENCE_POLL_SECONDS)
+            elif self._told is self._compute_presence():
+                await self._pool.changed[self._first.role].wait_for_wakeup(self._pool.clock, PRESENCE_POLL_SECONDS)
 
-    async def leave(self) -> None:
-        """Say that the agents are gone. If that fails, their announcement expires."""
+    async def announce_departure(self) -> None:
+        """Announce that the agents are gone. If that fails, their earlier announcement expires by itself."""
         if self._is_listed:
             with suppress(TimeoutError):
-                await within(self._pool.clock, LEAVE_SECONDS, self._tell(Presence.GONE))
+                await run_with_timeout(
+                    self._pool.clock, LEAVE_TIMEOUT_SECONDS, self._send_announcement(PoolPresence.GONE)
+                )
 
-    def _running(self) -> int:
+    def _count_running_agents(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
 
-    def _state(self) -> Presence:
+    def _compute_presence(self) -> PoolPresence:
         cooldown, now_ms = self._first.availability.cooldown, self._first.connection.now_ms
-        return presence(self._running(), cooldown, self._pool.repository.shortage(), now_ms)
+        return decide_pool_presence(self._count_running_agents(), cooldown, self._pool.repository.shortage(), now_ms)
 
-    async def _tell(self, state: Presence) -> None:
+    async def _send_announcement(self, state: PoolPresence) -> None:
         first, was_listed = self._first, self._is_listed
         self._told, self._due_ms, self._is_listed = None, first.connection.now_ms + RENEW_SECONDS * 1000, True
         with suppress(ClientError):
             outcome = await first.connection.board.announce(
                 self._pool.launcher.name,
                 first.role,
-                seconds=0 if state is Presence.GONE else PRESENT_SECONDS,
-                size=self._running(),
+                seconds=0 if state is PoolPresence.GONE else PRESENT_SECONDS,
+                size=self._count_running_agents(),
                 labels=self._pool.options.labels if first.role is AttemptRole.WORK else (),
-                available=state is Presence.AVAILABLE,
+                available=state is PoolPresence.AVAILABLE,
             )
             if isinstance(outcome, Refused):
                 self._told, self._is_listed = None if outcome.retryable else state, was_listed
             elif not isinstance(outcome, Unknown):
-                self._told, self._is_listed = state, state is not Presence.GONE
+                self._told, self._is_listed = state, state is not PoolPresence.GONE

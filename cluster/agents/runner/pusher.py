@@ -12,85 +12,85 @@ from math import inf
 
 from cluster.agents.git.remote import AccessRefused, ContentRefused, PushWithheld
 from cluster.agents.interfaces import Repository, RepositoryError
-from cluster.agents.policy.submissions.pushes import Scan
-from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_due
-from cluster.agents.policy.text import one_line
-from cluster.agents.runner.attempt import delivered_commit
+from cluster.agents.policy.submissions.pushes import PushScanOptions
+from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_push_due
+from cluster.agents.policy.text import to_one_line
+from cluster.agents.runner.attempt import get_delivered_commit
 from cluster.agents.steps import propose_with_text
 from cluster.runtime.backoff import Backoff
-from cluster.runtime.clock import Bell, Clock
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.clock import Clock, WakeupSignal
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError
-from swoosh.client.client import AT_ONCE
+from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import BoardTask, TaskRules
 
-_NEWS = ("TASK_DONE", "TASK_JUDGED", "TASK_PUSH_ALLOWED", "")
-"""The steps after which a push may be due. The empty one says that steps may have been missed."""
+_PUSH_TRIGGER_TRANSITIONS = ("TASK_DONE", "TASK_JUDGED", "TASK_PUSH_ALLOWED", "")
+"""A push may be due after these transitions. The empty name means that steps may have been missed."""
 
 
-class Pusher:
-    """Pushes for one project and one repository."""
+class SubmissionPusher:
+    """Pushes the waiting submissions of one project and one repository."""
 
     def __init__(self, board: Board, repository: Repository, clock: Clock, say: Callable[[str], None]) -> None:
         self._board, self._repository, self._clock, self._say = board, repository, clock, say
-        self._bell, self._has_news = Bell(), False
+        self._bell, self._has_news = WakeupSignal(), False
         self._tried: dict[str, float] = {}
         """When the push of each task was last tried."""
 
     async def run(self) -> None:
         """Push whatever becomes due, until this is cancelled."""
-        await until_one_ends(self._push(), self._listen())
+        await run_until_first_ends(self._run_push_loop(), self._watch_board())
 
-    async def _listen(self) -> None:
+    async def _watch_board(self) -> None:
         while True:
             with suppress(ClientError):  # without news, the board is still read now and then
-                async for event in self._board.client.watch(self._board.project, after=AT_ONCE):
-                    if event.transition in _NEWS:
+                async for event in self._board.client.watch(self._board.project, after=RESYNC_EVENT_ID):
+                    if event.transition in _PUSH_TRIGGER_TRANSITIONS:
                         self._has_news = True
-                        self._bell.ring()
+                        self._bell.wake()
             await self._clock.sleep(RETRY_SECONDS_MAX)
 
-    async def _push(self) -> None:
+    async def _run_push_loop(self) -> None:
         pauses = Backoff(RETRY_SECONDS, RETRY_SECONDS_MAX)
         while True:
             self._has_news, seconds = False, RETRY_SECONDS_MAX
-            if await self.catch_up():
-                pauses.succeeded()
+            if await self.push_due_submissions():
+                pauses.reset()
             else:
                 await self._clock.sleep(RETRY_SECONDS)  # however busy the board is
-                seconds = pauses.failed() - RETRY_SECONDS
+                seconds = pauses.next_pause_seconds() - RETRY_SECONDS
             if not self._has_news:
-                await self._bell.rest(self._clock, seconds)
+                await self._bell.wait_for_wakeup(self._clock, seconds)
 
-    async def catch_up(self) -> bool:
-        """Do the pushes that are due, and return whether none is left.
+    async def push_due_submissions(self) -> bool:
+        """Push the submissions that are due, and return whether none is left.
 
-        It stops at the first that fails, since forges lock out a client after many failed logins. That one is tried
+        Stop at the first failure, since forges lock out a client after many failed logins. That submission is tried
         last the next time, so it holds up no other.
         """
         with suppress(ClientError, RepositoryError, OSError):
             board = await self._board.read()
-            due = [name for name in board.active if is_due(board.tasks[name])]
+            due = [name for name in board.active if is_push_due(board.tasks[name])]
             self._tried = {name: self._tried[name] for name in due if name in self._tried}
             for name in sorted(due, key=lambda name: self._tried.get(name, -inf)):
                 board = await self._board.read()  # an earlier push may have taken long
                 self._tried[name] = self._clock.monotonic()
-                if is_due(task := board.tasks[name]) and not await self._try(name, task, board.rules):
+                if is_push_due(task := board.tasks[name]) and not await self._try_push(name, task, board.rules):
                     return False
             return True
         return False
 
-    async def _try(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
-        """Returns whether the submission needs no further push from here."""
+    async def _try_push(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
+        """Try to push one submission. Return whether it needs no further push from this machine."""
         cleared = task.commit if task.is_push_allowed else task.base
-        scan = Scan(rules.protected or (), [cleared] if cleared else [])
+        scan = PushScanOptions(rules.protected or (), [cleared] if cleared else [])
         try:
-            branch = await self._repository.push(name, task.commit, scan, rework=delivered_commit(task) is not None)
+            branch = await self._repository.push(name, task.commit, scan, rework=get_delivered_commit(task) is not None)
         except (ContentRefused, PushWithheld) as error:
-            return await self._report(name, task, error.reason, failed=True)
+            return await self._report_push_failure(name, task, error.reason, failed=True)
         except AccessRefused as error:
             if task.unpushed and error.reason != task.unpushed.reason:
-                await self._report(name, task, error.reason, failed=False)
+                await self._report_push_failure(name, task, error.reason, failed=False)
             return False
         if branch is None:
             return True
@@ -98,9 +98,9 @@ class Pusher:
             self._say(f"The work on {name} is pushed to {branch}.")
         return is_recorded
 
-    async def _report(self, name: str, task: BoardTask, reason: str, *, failed: bool) -> bool:
+    async def _report_push_failure(self, name: str, task: BoardTask, reason: str, *, failed: bool) -> bool:
         outcome = await propose_with_text(
             lambda text: self._board.push_failed(name, task.commit, text, failed=failed), reason
         )
-        self._say(f"The work on {name} cannot be pushed: {one_line(reason)}")
+        self._say(f"The work on {name} cannot be pushed: {to_one_line(reason)}")
         return isinstance(outcome, Accepted)

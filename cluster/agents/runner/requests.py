@@ -7,66 +7,77 @@ from functools import partial
 
 from cluster.agents.interfaces import Execution
 from cluster.agents.policy.attempts import agent_requests
-from cluster.agents.runner.connection import Connection
+from cluster.agents.runner.connection import AgentConnection
 from cluster.agents.steps import is_refused_by
 from swoosh.client import Accepted, Outcome
-from swoosh.state import AgentRequest
+from swoosh.state import AgentInputRequest
 
 
 @dataclass(frozen=True, slots=True)
-class _Published:
-    """A program's request, and how the board shows it."""
+class _PublishedRequest:
+    """Holds a program's request, and the version of it that the board shows."""
 
     execution: Execution
-    request: AgentRequest
-    shown: AgentRequest
+    request: AgentInputRequest
+    shown: AgentInputRequest
 
 
-class Requests:
-    """The requests of one attempt at ``task``. A program numbers those of its run, and the board those of all runs."""
+class RequestRelay:
+    """Relays the requests of one attempt at ``task`` to the board, and the answers back.
 
-    def __init__(self, connection: Connection, task: str) -> None:
+    A program numbers the requests of its own run, while the board numbers those of all runs.
+    """
+
+    def __init__(self, connection: AgentConnection, task: str) -> None:
         self._connection, self._task = connection, task
         self._seen: tuple[Execution, int] | None = None
-        self._open: _Published | None = None
+        self._open: _PublishedRequest | None = None
         self._count = 0
 
     @property
-    def awaited(self) -> int | None:
-        """The board's number for the request whose answer has not been passed on yet."""
+    def pending_number(self) -> int | None:
+        """Return the board's number for the request whose answer has not been passed on yet, if there is one."""
         return self._count if self._open else None
 
     @property
     def is_withdrawn(self) -> bool:
-        """Whether the program no longer waits for the awaited answer. A heartbeat tells the board."""
+        """Return whether the program has stopped waiting for the answer to the pending request.
+
+        A heartbeat reports that to the board.
+        """
         return self._open is not None and self._open.execution.request is None
 
-    def forget(self) -> None:
-        """Note that the board has closed the withdrawn request."""
+    def clear_withdrawn(self) -> None:
+        """Clear the pending request, once the board has closed it as withdrawn."""
         self._open = None
 
-    async def publish(self, execution: Execution) -> None:
-        """Put the program's request on the board, if it has a new one. If the board takes none, the program is told."""
+    async def publish_new_request(self, execution: Execution) -> None:
+        """Put the program's request on the board, if it has a new one.
+
+        If the board refuses it, give the program a default answer.
+        """
         request = execution.request
         if request is None or self._seen == (execution, request.number):
             return
         self._seen, self._open = (execution, request.number), None
-        for shown in agent_requests.wordings(request):
-            outcome = await self._connection.step(partial(self._send, shown))
+        for shown in agent_requests.iter_redacted_requests(request):
+            outcome = await self._connection.propose_step(partial(self._propose_request, shown))
             if isinstance(outcome, Accepted):
-                self._open, self._count = _Published(execution, request, shown), self._count + 1
+                self._open, self._count = _PublishedRequest(execution, request, shown), self._count + 1
                 return
             if is_refused_by(outcome, "task_held"):
                 return  # the attempt is about to be stopped
-        execution.answer(request.number, agent_requests.unattended_answer(request))
+        execution.answer(request.number, agent_requests.choose_unattended_answer(request))
 
-    def answer(self, answer: str) -> None:
-        """Pass on the answer to the awaited request."""
+    def forward_answer(self, answer: str) -> None:
+        """Pass the answer to the pending request on to the program."""
         if asked := self._open:
             self._open = None
-            asked.execution.answer(asked.request.number, agent_requests.answer_for(asked.request, asked.shown, answer))
+            asked.execution.answer(
+                asked.request.number, agent_requests.translate_answer_for_agent(asked.request, asked.shown, answer)
+            )
 
-    async def _send(self, shown: AgentRequest, key: str | None) -> Outcome:
+    async def _propose_request(self, shown: AgentInputRequest, key: str | None) -> Outcome:
         return await self._connection.board.request(
             self._task, shown.kind, shown.text, detail=shown.detail, choices=shown.choices, idem_key=key
         )

@@ -1,8 +1,8 @@
-"""An agent that judges what others have submitted.
+"""Implements the agent that reviews what others have submitted.
 
 A review needs no claim, because a second opinion does no harm. But on one machine, no more agents review a submission
-than the board wants verdicts. A review stops as an attempt does, and also once its verdict is no longer needed.
-It sends no heartbeats, so the board learns of its usage at its end.
+than the board wants verdicts. A review stops as an attempt does, and also once its verdict is no longer needed. It
+sends no heartbeats, so the board learns of its usage at its end.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ from functools import partial
 from cluster.agents.interfaces import AgentIdentity, AgentJob, Execution, RepositoryError, SubmissionDiff
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
-from cluster.agents.policy.attempts.permissions import is_untrusted
-from cluster.agents.policy.attempts.replies import Approval, Rejection
-from cluster.agents.policy.runs import Run, Unavailability
-from cluster.agents.policy.scheduling.review_limits import Retry
-from cluster.agents.policy.submissions.interdiff import approved_commit
+from cluster.agents.policy.attempts.permissions import is_untrusted_task
+from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRejection
+from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
+from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
+from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
 from cluster.agents.runner import prompts
-from cluster.agents.runner.attempt import record, report_of, usage_of
-from cluster.agents.runner.pool import Agent, Pool, Result
+from cluster.agents.runner.attempt import complete_report, record_attempt, sum_execution_usage
+from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, TurnOutcome
 from cluster.agents.runner.sleep import SleepDetector
-from cluster.agents.runner.status import Activity
-from cluster.agents.runner.supervisor import Stopped, supervise
+from cluster.agents.runner.status import AgentActivity
+from cluster.agents.runner.supervisor import WorkStopped, supervise
 from cluster.agents.steps import is_refused_by
-from cluster.agents.transcripts.files import name_of
+from cluster.agents.transcripts.files import build_transcript_name
 from swoosh.client import Accepted, Client, ClientError
-from swoosh.client.tasks import Ending, Report, Seen
+from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
 
 @dataclass(slots=True)
-class _Review:
-    """One review of the submission of the task ``name``."""
+class _ReviewState:
+    """Holds the state of one review of the submission for the task ``name``."""
 
     name: str
     task: BoardTask
@@ -46,181 +46,208 @@ class _Review:
     """The command answers in words about this submission, so its exit code alone is no verdict."""
     executions: list[Execution] = field(default_factory=list)
     approved: SubmissionDiff | None = None
-    """An earlier submission that has passed its review."""
+    """Holds an earlier submission that has passed its review, if there is one."""
 
     @property
-    def key(self) -> tuple[str, int]:
-        """Tells this submission from later ones for the same task."""
+    def submission_key(self) -> tuple[str, int]:
+        """Return a key that distinguishes this submission from later ones for the same task."""
         return self.name, self.task.claims
 
 
-class Reviewer(Agent):
-    """Judges one submission after the other, but none of which it wrote a part."""
+class Reviewer(PoolAgent):
+    """Reviews one submission after another, except those of which it wrote a part."""
 
     role = AttemptRole.REVIEW
 
-    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: Pool) -> None:
+    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool) -> None:
         super().__init__(identity, client, project, pool)
         self._own_work: set[tuple[str, int]] = set()
         """Submissions with commits that this agent made for another task."""
 
-    def wanted(self, board: Seen) -> list[str]:
-        """The submissions that await its verdict."""
-        now, names = self.pool.clock.monotonic(), self.pool.shared.offers(board).reviewable(self.connection.principal)
+    def list_candidate_tasks(self, board: BoardSnapshot) -> list[str]:
+        """Return the tasks whose submissions await this reviewer's verdict."""
+        now, names = (
+            self.pool.clock.monotonic(),
+            self.pool.shared.get_offers(board).list_reviewable_tasks(self.connection.principal),
+        )
         keys = [key for name in names if (key := (name, board.tasks[name].claims)) not in self._own_work]
-        return [key[0] for key in keys if self._retry(key).due <= now]
+        return [key[0] for key in keys if self._get_retry_state(key).due <= now]
 
-    def _retry(self, key: tuple[str, int]) -> Retry:
-        return self.pool.retries.get(key, Retry())
+    def _get_retry_state(self, key: tuple[str, int]) -> ReviewRetryState:
+        return self.pool.retries.get(key, ReviewRetryState())
 
-    def places(self, task: str, board: Seen) -> int:
-        """How many verdicts are missing. If the rules were lowered, one verdict decides."""
+    def count_agents_needed(self, task: str, board: BoardSnapshot) -> int:
+        """Return how many verdicts are still missing. If the required approvals were lowered, one verdict decides."""
         return max(1, board.rules.approvals - len(board.tasks[task].verdicts))
 
-    async def take(self, task: str, board: Seen) -> Result:
-        """Review a submission, unless enough others are at it."""
-        with self.pool.reserve(task, self.places(task, board)) as is_free:
+    async def attempt_task(self, task: str, board: BoardSnapshot) -> TurnOutcome:
+        """Review a submission, unless enough other agents are already reviewing it."""
+        with self.pool.reserve(task, self.count_agents_needed(task, board)) as is_free:
             if not is_free:
-                return Result.NOT_STARTED
-            snapshot = await self.connection.snapshot()  # another reviewer may have just freed the place
+                return TurnOutcome.NOT_STARTED
+            snapshot = await self.connection.read_snapshot()  # another reviewer may have just freed the place
             board = snapshot.board
-            if task not in self.wanted(board) or supervision.hold(snapshot, self.connection.now_ms):
-                return Result.NOT_STARTED
-            in_words = self._retry((task, board.tasks[task].claims)).in_words
-            review = _Review(task, board.tasks[task], board.rules, self.connection.now_ms, in_words)
+            if task not in self.list_candidate_tasks(board) or supervision.find_work_hold(
+                snapshot, self.connection.now_ms
+            ):
+                return TurnOutcome.NOT_STARTED
+            in_words = self._get_retry_state((task, board.tasks[task].claims)).in_words
+            review = _ReviewState(task, board.tasks[task], board.rules, self.connection.now_ms, in_words)
             try:
-                return await self._review(review)
+                return await self._perform_review(review)
             except asyncio.CancelledError:
-                stopped = outcomes.interruption(AttemptCause.STOPPED, "the agent was stopped")
+                stopped = outcomes.build_interrupted_ending(AttemptCause.STOPPED, "the agent was stopped")
                 with suppress(ClientError):
-                    await self.before_stopping(self._record(review, stopped))
+                    await self.await_with_stop_timeout(self._record_review(review, stopped))
                 raise
 
-    async def _review(self, review: _Review) -> Result:
+    async def _perform_review(self, review: _ReviewState) -> TurnOutcome:
         name, task = review.name, review.task
         try:
-            change = await self._change(review)
+            change = await self._load_submission_diff(review)
             if change is not None and self.identity.public_name in change.authors:
-                self._own_work.add(review.key)
-                return Result.NOT_STARTED
-            self.say(f"looks at {name}: {text.one_line(task.title)}")
-            self.show(Activity.REVIEWING, name, "prepares its workspace")
-            review.approved = await self._approved(review)
-            result = await self._judge(review, change)
-        except Stopped as stopped:
+                self._own_work.add(review.submission_key)
+                return TurnOutcome.NOT_STARTED
+            self.say(f"looks at {name}: {text.to_one_line(task.title)}")
+            self.update_status(AgentActivity.REVIEWING, name, "prepares its workspace")
+            review.approved = await self._load_approved_diff(review)
+            result = await self._obtain_verdict(review, change)
+        except WorkStopped as stopped:
             if stopped.ending.cause == AttemptCause.STOPPED:
-                return await self._too_late(review, stopped.ending.reason)
+                return await self._finish_as_too_late(review, stopped.ending.reason)
             result = stopped.ending
         except (RepositoryError, OSError) as error:
-            result = Unavailability(AttemptCause.MACHINE, str(error))
-        given = (await self.connection.read()).tasks[name].verdicts.get(self.connection.principal)
+            result = AgentUnavailability(AttemptCause.MACHINE, str(error))
+        given = (await self.connection.read_board()).tasks[name].verdicts.get(self.connection.principal)
         if given is not None:  # the command has used `swoosh task approve` or `reject`
-            return await self._decided(review, Rejection(given.reason) if given.verdict == REJECT else Approval())
-        if isinstance(result, Approval | Rejection):
-            return await self._send(review, result)
-        return await self._no_verdict(review, self.settle(name, review.began_ms, result))
+            return await self._finish_with_verdict(
+                review, ReviewerRejection(given.reason) if given.verdict == REJECT else ReviewerApproval()
+            )
+        if isinstance(result, ReviewerApproval | ReviewerRejection):
+            return await self._send_verdict(review, result)
+        return await self._finish_without_verdict(review, self.record_run_outcome(name, review.began_ms, result))
 
-    async def _change(self, review: _Review) -> SubmissionDiff | None:
+    async def _load_submission_diff(self, review: _ReviewState) -> SubmissionDiff | None:
         task = review.task
         if not task.commit:
             return None
-        return await self.connection.call(lambda: self.pool.repository.change(task.commit, task.branch, review.rules))
+        return await self.connection.call_with_retries(
+            lambda: self.pool.repository.change(task.commit, task.branch, review.rules)
+        )
 
-    async def _approved(self, review: _Review) -> SubmissionDiff | None:
-        """If its commit is not in this repository, the reviewer gets the whole diff."""
-        if commit := approved_commit(review.task):
+    async def _load_approved_diff(self, review: _ReviewState) -> SubmissionDiff | None:
+        """Return the diff of the earlier approved submission.
+
+        Return None if its commit is not in this repository; the reviewer then gets the whole diff.
+        """
+        if commit := find_previously_approved_commit(review.task):
             with suppress(RepositoryError):
                 return await self.pool.repository.change(commit, "", review.rules)
         return None
 
-    async def _judge(
-        self, review: _Review, change: SubmissionDiff | None
-    ) -> Approval | Rejection | Ending | Unavailability:
-        """Have the command look at the submission."""
+    async def _obtain_verdict(
+        self, review: _ReviewState, change: SubmissionDiff | None
+    ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
+        """Run the review command on the submission, and interpret its result."""
         with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
-            run = await self._run_command(review, change, review.task.commit or None)
-            slept = detector.slept
+            run = await self._run_review_command(review, change, review.task.commit or None)
+            slept = detector.has_slept
         review.in_words |= outcomes.is_conversational(run)
-        is_doubtful = run.unavailable or (outcomes.failed_at_once(run) and text.tail(run.reply))
+        is_doubtful = run.unavailable or (outcomes.has_failed_immediately(run) and text.sanitize_tail(run.reply))
         if change is not None and not review.in_words and is_doubtful:
-            without = await self._run_command(review, change, change.since, suffix=".without")
-            is_same_error = outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply)
+            without = await self._run_review_command(review, change, change.since, suffix=".without")
+            is_same_error = outcomes.has_failed_immediately(without) and text.sanitize_tail(
+                without.reply
+            ) == text.sanitize_tail(run.reply)
             if is_same_error or (run.unavailable and without.unavailable):
-                return outcomes.unexplained(run)  # it fails in the same way without the submission
-        return outcomes.of_review(run, conversational=review.in_words, slept=slept)
+                return outcomes.derive_unavailability(run)  # it fails in the same way without the submission
+        return outcomes.decide_review_outcome(run, conversational=review.in_words, slept=slept)
 
-    async def _run_command(
-        self, review: _Review, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
-    ) -> Run:
+    async def _run_review_command(
+        self, review: _ReviewState, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
+    ) -> FinishedAgentRun:
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
-        untrusted = is_untrusted(task, self.connection.latest.board.tasks)
-        prompt = prompts.review(
+        untrusted = is_untrusted_task(task, self.connection.latest_snapshot.board.tasks)
+        prompt = prompts.build_review_prompt(
             task, change, rules, launcher.shell(rules.check, is_untrusted=untrusted), review.approved
         )
-        log = name_of(name, task.claims, self.identity.public_name) + suffix
+        log = build_transcript_name(name, task.claims, self.identity.public_name) + suffix
         job = AgentJob(
             self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,
             is_untrusted=untrusted, acceptance=task.acceptance or None,
         )  # fmt: skip
-        opening = self.connection.call(lambda: self.pool.repository.open_review(self.identity, name, commit, rules))
-        workspace = await supervise(self.pool.clock, opening, partial(self._why_stop, review))
+        opening = self.connection.call_with_retries(
+            lambda: self.pool.repository.open_review(self.identity, name, commit, rules)
+        )
+        workspace = await supervise(self.pool.clock, opening, partial(self._find_stop_reason, review))
         try:
-            if stop := self._why_stop(review):
-                raise Stopped(stop)
+            if stop := self._find_stop_reason(review):
+                raise WorkStopped(stop)
             review.executions.append(launcher.prepare(job, workspace))
-            return await supervise(self.pool.clock, review.executions[-1].run(), partial(self._attend, review))
+            return await supervise(self.pool.clock, review.executions[-1].run(), partial(self._poll_execution, review))
         finally:
             with suppress(RepositoryError):  # the next start of an agent tries again
                 await workspace.remove()
 
-    def _why_stop(self, review: _Review) -> supervision.Stop | None:
+    def _find_stop_reason(self, review: _ReviewState) -> supervision.StopRunOrder | None:
         connection = self.connection
-        running = supervision.Running(*review.key, usage_of(review.executions))
-        return supervision.for_review(connection.latest, running, connection.principal, connection.now_ms)
+        running = supervision.RunningAttempt(*review.submission_key, sum_execution_usage(review.executions))
+        return supervision.decide_review_stop(
+            connection.latest_snapshot, running, connection.principal, connection.now_ms
+        )
 
-    def _attend(self, review: _Review) -> supervision.Stop | None:
-        """Show what the program does, and return a reason to stop it. Without a claim, it cannot ask a person."""
+    def _poll_execution(self, review: _ReviewState) -> supervision.StopRunOrder | None:
+        """Show what the program is doing, and return any reason to stop it.
+
+        Give its requests a default answer, since without a claim it cannot ask a person.
+        """
         execution = review.executions[-1]
         if request := execution.request:
-            execution.answer(request.number, agent_requests.unattended_answer(request))
+            execution.answer(request.number, agent_requests.choose_unattended_answer(request))
         if self.pool.observe is not None:
-            self.show(Activity.REVIEWING, review.name, execution.activity)
-        return self._why_stop(review)
+            self.update_status(AgentActivity.REVIEWING, review.name, execution.activity)
+        return self._find_stop_reason(review)
 
-    async def _send(self, review: _Review, verdict: Approval | Rejection) -> Result:
+    async def _send_verdict(self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection) -> TurnOutcome:
         name, work = review.name, review.task.commit or review.task.evidence
-        word, reason = (REJECT, verdict.reason) if isinstance(verdict, Rejection) else (APPROVE, "")
-        outcome = await self.connection.step_with_text(
+        word, reason = (REJECT, verdict.reason) if isinstance(verdict, ReviewerRejection) else (APPROVE, "")
+        outcome = await self.connection.propose_step_with_text(
             lambda why, key: self.connection.board.judge(name, work, word, why, idem_key=key), reason
         )
         if isinstance(outcome, Accepted):
-            return await self._decided(review, verdict)
+            return await self._finish_with_verdict(review, verdict)
         if is_refused_by(outcome, "verdict_awaited"):
-            return await self._too_late(review, "somebody else decided first")
-        return await self._no_verdict(review, outcomes.failure(f"its verdict was refused: {outcome}"))
+            return await self._finish_as_too_late(review, "somebody else decided first")
+        return await self._finish_without_verdict(
+            review, outcomes.build_failed_ending(f"its verdict was refused: {outcome}")
+        )
 
-    async def _too_late(self, review: _Review, why: str) -> Result:
+    async def _finish_as_too_late(self, review: _ReviewState, why: str) -> TurnOutcome:
         self.say(f"was too late for {review.name}: {why}")
-        await self._record(review, Ending(AttemptOutcome.INTERRUPTED, why))
-        return Result.SUBMITTED
+        await self._record_review(review, Ending(AttemptOutcome.INTERRUPTED, why))
+        return TurnOutcome.SUBMITTED
 
-    async def _decided(self, review: _Review, verdict: Approval | Rejection) -> Result:
-        word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, Rejection) else (APPROVE, "")
+    async def _finish_with_verdict(
+        self, review: _ReviewState, verdict: ReviewerApproval | ReviewerRejection
+    ) -> TurnOutcome:
+        word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, ReviewerRejection) else (APPROVE, "")
         self.say(f"{word}s {review.name}{why}")
-        self.pool.retries.pop(review.key, None)
+        self.pool.retries.pop(review.submission_key, None)
         ending = Ending(AttemptOutcome.SUBMITTED, word)
-        await self._record(review, self.settle(review.name, review.began_ms, ending))
-        return Result.SUBMITTED
+        await self._record_review(review, self.record_run_outcome(review.name, review.began_ms, ending))
+        return TurnOutcome.SUBMITTED
 
-    async def _no_verdict(self, review: _Review, ending: Ending) -> Result:
-        retry, now = self._retry(review.key), self.pool.clock.monotonic()
-        self.pool.retries[review.key] = retry.after(ending.outcome, review.rules, now, in_words=review.in_words)
+    async def _finish_without_verdict(self, review: _ReviewState, ending: Ending) -> TurnOutcome:
+        retry, now = self._get_retry_state(review.submission_key), self.pool.clock.monotonic()
+        self.pool.retries[review.submission_key] = retry.with_review_outcome(
+            ending.outcome, review.rules, now, in_words=review.in_words
+        )
         where = f" (all output: {review.executions[0].transcript})" if review.executions else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
-        await self._record(review, ending)
-        return Result.NOT_SUBMITTED
+        await self._record_review(review, ending)
+        return TurnOutcome.NOT_SUBMITTED
 
-    async def _record(self, review: _Review, ending: Ending) -> None:
-        report = report_of(review.executions, Report(review.task.claims, review.task.commit, wrote=False))
-        await record(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)
+    async def _record_review(self, review: _ReviewState, ending: Ending) -> None:
+        report = complete_report(review.executions, Report(review.task.claims, review.task.commit, wrote=False))
+        await record_attempt(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)

@@ -1,6 +1,7 @@
-"""`--run-budget`: what the agents of one process may use together, from its start to its end.
+"""Implements `--run-budget`, which limits what the agents of one process may use together, from its start to its end.
 
-It is no rule of the board. So it needs no rights, holds while the cluster is away, and begins anew with the next start.
+It is not a rule of the board. So it needs no rights, applies while the cluster is unavailable, and resets at the next
+start.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from contextlib import contextmanager
 from functools import reduce
 
 from cluster.agents.interfaces import Execution
-from cluster.agents.policy.attempts.supervision import LAST_REPORT_SECONDS, Hold, Stop
+from cluster.agents.policy.attempts.supervision import BUDGET_STOP_GRACE_SECONDS, StopRunOrder, WorkHold
 from swoosh import budgets
 from swoosh.state import AttemptCause, Budget, Usage
 
@@ -23,22 +24,22 @@ class RunBudget:
         self._running: list[Execution] = []
 
     @contextmanager
-    def counting(self, execution: Execution) -> Iterator[None]:
-        """Count what a program uses while the block runs it."""
+    def count_usage(self, execution: Execution) -> Iterator[None]:
+        """Count a program's usage against the budget while the block runs it."""
         self._running.append(execution)
         try:
             yield
         finally:
             self._running.remove(execution)
-            self._ended = budgets.plus(self._ended, execution.usage)
+            self._ended = budgets.add_usage(self._ended, execution.usage)
 
-    def hold(self) -> Hold | None:
-        """Why nothing more may begin. None while some of the budget is left."""
+    def find_hold_reason(self) -> WorkHold | None:
+        """Return why no new run may begin, or None while some of the budget is left."""
         advice = "start them again to go on with a new --run-budget"
-        return Hold(AttemptCause.BUDGET, f"{stop.reason}; {advice}") if (stop := self.stop()) else None
+        return WorkHold(AttemptCause.BUDGET, f"{stop.reason}; {advice}") if (stop := self.find_stop_reason()) else None
 
-    def stop(self) -> Stop | None:
-        """Why the running programs must stop. None while some of the budget is left."""
-        used = reduce(budgets.plus, (each.usage for each in self._running), self._ended)
-        spent = budgets.run_spent(self._budget, used)
-        return Stop(AttemptCause.BUDGET, spent, LAST_REPORT_SECONDS) if spent else None
+    def find_stop_reason(self) -> StopRunOrder | None:
+        """Return why the running programs must stop, or None while some of the budget is left."""
+        used = reduce(budgets.add_usage, (each.usage for each in self._running), self._ended)
+        spent = budgets.describe_spent_run_budget(self._budget, used)
+        return StopRunOrder(AttemptCause.BUDGET, spent, BUDGET_STOP_GRACE_SECONDS) if spent else None

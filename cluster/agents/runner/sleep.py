@@ -6,33 +6,36 @@ from typing import Self
 
 from cluster.runtime.clock import Clock
 
-SECONDS_MIN = 2.0
+SLEEP_DELAY_SECONDS_MIN = 2.0
 """A shorter delay may only mean that the machine is busy."""
 
 
 class SleepDetector:
-    """Sets a timer again and again while the ``with`` block lasts. A timer that comes much too late means sleep."""
+    """Detects that the machine has slept during the ``with`` block.
+
+    It sets a repeating timer, and a timer that fires much too late means sleep.
+    """
 
     def __init__(self, clock: Clock, interval: float) -> None:
         self._clock, self._interval, self._slept = clock, interval, False
 
     def __enter__(self) -> Self:
-        self._set()
+        self._start_timer()
         return self
 
     def __exit__(self, *_: object) -> None:
         self._timer.cancel()
 
     @property
-    def slept(self) -> bool:
-        """Whether there was a sleep so far. That is known at once, also before the late timer has run."""
+    def has_slept(self) -> bool:
+        """Return whether the machine has slept so far. This is known at once, even before the late timer has fired."""
         late = (self._clock.uptime_us() - self._set_us) / 1e6 - self._interval
-        return self._slept or late > max(SECONDS_MIN, self._interval / 2)
+        return self._slept or late > max(SLEEP_DELAY_SECONDS_MIN, self._interval / 2)
 
-    def _set(self) -> None:
+    def _start_timer(self) -> None:
         self._set_us = self._clock.uptime_us()
-        self._timer = self._clock.call_later(self._interval, self._ring)
+        self._timer = self._clock.call_later(self._interval, self._on_timer)
 
-    def _ring(self) -> None:
-        self._slept = self.slept
-        self._set()
+    def _on_timer(self) -> None:
+        self._slept = self.has_slept
+        self._start_timer()

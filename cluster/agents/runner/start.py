@@ -19,29 +19,31 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.names import ReservedName
 from cluster.agents.runner.launcher import ProcessLauncher
-from cluster.agents.runner.memory import Memory
-from cluster.agents.runner.pool import Agent, Options, Pool, Shared
-from cluster.agents.runner.presence import announced
-from cluster.agents.runner.pusher import Pusher
+from cluster.agents.runner.memory import MemoryTracker
+from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions, SharedPoolState
+from cluster.agents.runner.presence import announce_agents
+from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.runner.worker import Worker
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Client, ClientError, Policy, Unavailable
 from swoosh.state import AttemptRole
 
-START_SECONDS = 5.0
-PRESENT_MS = 180_000
+CONNECT_TIMEOUT_SECONDS = 5.0
+PRESENCE_VALIDITY_MS = 180_000
 
 
 @dataclass(frozen=True, slots=True)
-class Team:
-    """So many agents with one command and role. Without a ``name``, they are named after the command."""
+class AgentTeam:
+    """Describes ``count`` agents with the same command and role. Without a ``name``, they are named after the
+    command.
+    """
 
     launcher: ProcessLauncher
     role: AttemptRole
@@ -51,20 +53,20 @@ class Team:
 
 async def run_agents(
     home: Home,
-    teams: Sequence[Team],
-    options: Options,
+    teams: Sequence[AgentTeam],
+    options: PoolOptions,
     sandbox: SandboxMode,
     say: Callable[[str], None],
     observe: Callable[[AgentStatus], None] | None = None,
 ) -> bool:
-    """Run agents until they end. Returns whether all did what they were asked to.
+    """Run agents until they end. Return whether all did what they were asked to.
 
     If this is cancelled, they save their work and give their tasks back, for which they need the cluster.
 
     Raises:
-        RepositoryError: the remote does not answer.
+        RepositoryError: the remote does not respond.
         OSError, ValueError: the repository belongs to no cluster, a name is taken, or this user may not add agents.
-        ClientError: no node answered, or the project is gone.
+        ClientError: no node responded, or the project is gone.
     """
     if home.is_workspace:
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
@@ -72,49 +74,49 @@ async def run_agents(
     await Branches(
         home.git_folder, home.remote
     ).default_branch()  # at work, agents would wait for a remote that does not exist
-    workspaces = Workspaces(home, clock, sandbox)
+    workspaces = WorkspaceFactory(home, clock, sandbox)
     repository = GitRepository(workspaces)
     examiner = Examiner(GitEvidenceChecker(workspaces, options.check_seconds), options.evidence)
-    reserve = partial(_reserve, home.folder / "reviews")
-    coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.account(home.top)}
-    memory = Memory(options.memory, coding_agents, home.folder / "memory.json")
-    shared = Shared(memory, RunBudget(options.run_budget) if options.run_budget else None)
+    reserve = partial(_reserve_review_slot, home.folder / "reviews")
+    coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.detect_account(home.top)}
+    memory = MemoryTracker(options.memory, coding_agents, home.folder / "memory.json")
+    shared = SharedPoolState(memory, RunBudget(options.run_budget) if options.run_budget else None)
     teams = [replace(team, launcher=replace(team.launcher, checkout=home.top, budget=shared.budget)) for team in teams]
     pools = {
-        team.launcher: Pool(
+        team.launcher: LocalAgentPool(
             team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared, examiner=examiner
         )
         for team in teams
     }
     async with AsyncExitStack() as stack:
-        person = await stack.enter_async_context(open_client(home, home.key(), Policy(budget=START_SECONDS)))
+        person = await stack.enter_async_context(open_client(home, home.key(), Policy(budget=CONNECT_TIMEOUT_SECONDS)))
         try:
             await shared.view.read(person, member.project)
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
-        watching = (shared.listen(person, member.project, clock), memory.watch(clock))
-        stack.push_async_callback(end_all, [asyncio.ensure_future(each) for each in watching])
-        agents: list[list[Agent]] = []
+        watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_periodically(clock))
+        stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(each) for each in watching])
+        agents: list[list[PoolAgent]] = []
         for team in teams:
             kind = Reviewer if team.role is AttemptRole.REVIEW else Worker
-            reserved = _names(home, team)
+            reserved = _reserve_agent_names(home, team)
             for name in reserved:
                 stack.callback(os.close, name.lock)
-            joining = (present(home, name, team.launcher.name, person) for name in reserved)
+            joining = (register_and_announce(home, name, team.launcher.name, person) for name in reserved)
             joined = [await stack.enter_async_context(each) for each in joining]
             agents.append([kind(identity, client, member.project, pools[team.launcher]) for identity, client in joined])
         everybody = [agent for team in agents for agent in team]
         for sentence in await repository.recover([agent.identity for agent in everybody]):
             say(sentence)
         if home.remote and everybody:
-            pusher = Pusher(everybody[0].connection.board, repository, clock, say)
-            stack.push_async_callback(end_all, [asyncio.ensure_future(pusher.run())])
-        async with announced(everybody):
-            return await _until_they_end(agents, options)
+            pusher = SubmissionPusher(everybody[0].connection.board, repository, clock, say)
+            stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(pusher.run())])
+        async with announce_agents(everybody):
+            return await _run_teams(agents, options)
 
 
-def _names(home: Home, team: Team) -> list[ReservedName]:
+def _reserve_agent_names(home: Home, team: AgentTeam) -> list[ReservedName]:
     folder = home.folder / "agents"
     if team.name and team.count == 1:
         return [names.reserve_name(folder, team.name)]
@@ -123,22 +125,24 @@ def _names(home: Home, team: Team) -> list[ReservedName]:
 
 
 @asynccontextmanager
-async def present(
+async def register_and_announce(
     home: Home, name: ReservedName, kind: str, person: Client, policy: Policy | None = None
 ) -> AsyncIterator[tuple[AgentIdentity, Client]]:
-    """Register an agent if it is new, and show it as present while the block lasts. Yields it and its client."""
+    """Register an agent if it is new, and announce it as present during the block. Yield its identity and its
+    client.
+    """
     member = home.membership()
     key, public_name = await home.register_agent(name.text, person, member.project)
     async with open_client(home, key, policy) as client:
-        announcing = asyncio.ensure_future(_announce(client, public_name))
+        announcing = asyncio.ensure_future(_announce_presence(client, public_name))
         try:
             yield AgentIdentity(name.text, public_name, home.agent_key_file(name.text), name.lock, kind), client
         finally:
-            await end_all([announcing])
+            await cancel_and_wait([announcing])
 
 
-async def _until_they_end(teams: Sequence[Sequence[Agent]], options: Options) -> bool:
-    """Run all agents. If they are to work until all is done, they end together once a whole team has stopped early."""
+async def _run_teams(teams: Sequence[Sequence[PoolAgent]], options: PoolOptions) -> bool:
+    """Run all agents. With ``until_done``, end them all once a whole team has stopped early."""
     running = [[asyncio.ensure_future(agent.run()) for agent in team] for team in teams if team]
     everybody = [each for team in running for each in team]
     try:
@@ -150,17 +154,17 @@ async def _until_they_end(teams: Sequence[Sequence[Agent]], options: Options) ->
                 return False
         return all(each.result() for each in everybody)
     finally:
-        await end_all(everybody)  # each is cancelled once, and may then take its time to save its work
+        await cancel_and_wait(everybody)  # each is cancelled once, and may then take its time to save its work
 
 
-async def _announce(client: Client, name: str) -> None:
+async def _announce_presence(client: Client, name: str) -> None:
     with suppress(ClientError):  # an agent can work without being listed
-        await client.announce(name, valid_ms=PRESENT_MS)
+        await client.announce(name, valid_ms=PRESENCE_VALIDITY_MS)
 
 
 @contextmanager
-def _reserve(folder: Path, task: str, places: int) -> Iterator[bool]:
-    """Take one of this machine's places for reviewers of a task. Yields whether one was free."""
+def _reserve_review_slot(folder: Path, task: str, places: int) -> Iterator[bool]:
+    """Reserve one of this machine's reviewer slots for a task. Yield whether one was free."""
     for number in range(places):
         path = folder / f"{task}.{number}"
         lock = names.try_lock(path)

@@ -1,24 +1,26 @@
-"""What an agent is doing, for the live summary of `swoosh up`."""
+"""Describes what an agent is doing, for the live summary of `swoosh up`."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.policy.views.source import Activity
+from cluster.agents.policy.views.source import AgentActivity
 from swoosh.state import AttemptCause
 
-__all__ = ["Activity", "AgentStatus"]
+__all__ = ["AgentActivity", "AgentStatus"]
 
 
 @dataclass(frozen=True, slots=True)
 class AgentStatus:
-    """One row of the summary. ``since`` is a reading of the monotonic clock; ``detail`` is one cleaned line.
+    """Holds one agent's row of the live summary.
 
-    ``reviews`` says that the agent is a reviewer, and ``cause`` why it has paused or stopped.
+    ``since`` is a reading of the monotonic clock, and ``detail`` is one cleaned line.
+
+    ``reviews`` says that the agent is a reviewer, and ``cause`` says why it has paused or stopped.
     """
 
     agent: str
-    activity: Activity
+    activity: AgentActivity
     since: float
     task: str | None = None
     detail: str = ""

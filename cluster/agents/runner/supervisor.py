@@ -11,44 +11,47 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
-from cluster.agents.policy.attempts.supervision import Stop
-from cluster.runtime.clock import Clock, done_by
+from cluster.agents.policy.attempts.supervision import StopRunOrder
+from cluster.runtime.clock import Clock, wait_until_deadline
 
-LOOK_SECONDS = 0.5
-"""How often a running attempt looks at its program, and at the board as it was last read."""
+SUPERVISION_POLL_SECONDS = 0.5
+"""A running attempt checks its program, and the board as it was last read, at this interval."""
 
 T = TypeVar("T")
 
 
-class Stopped(Exception):
-    """The work was stopped, or was not begun."""
+class WorkStopped(Exception):
+    """Signals that supervised work was stopped, or was not allowed to begin."""
 
-    def __init__(self, stop: Stop) -> None:
+    def __init__(self, stop: StopRunOrder) -> None:
         super().__init__(stop.reason)
         self.ending = stop.ending
 
 
-async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], Stop | None]) -> T:
-    """The result of ``work``. Meanwhile ``look`` is called again and again; if it raises, the work is cancelled.
+async def supervise(clock: Clock, work: Awaitable[T], look: Callable[[], StopRunOrder | None]) -> T:
+    """Await ``work`` and return its result. Meanwhile call ``look`` repeatedly, and cancel the work if it raises.
 
     Raises:
-        Stopped: ``look`` has returned a reason to stop for as long as that reason allows.
+        WorkStopped: ``look`` has kept returning a reason to stop for that reason's grace period.
     """
     since: float | None = None
-    async with in_background(work) as doing:
-        while not await done_by(clock, clock.monotonic() + LOOK_SECONDS, doing):
+    async with run_in_background(work) as doing:
+        while not await wait_until_deadline(clock, clock.monotonic() + SUPERVISION_POLL_SECONDS, doing):
             if (stop := look()) is None:
                 since = None
                 continue
             since = clock.monotonic() if since is None else since
             if clock.monotonic() >= since + stop.grace_seconds:
-                raise Stopped(stop)
+                raise WorkStopped(stop)
         return doing.result()
 
 
 @asynccontextmanager
-async def in_background(work: Awaitable[T]) -> AsyncIterator[asyncio.Future[T]]:
-    """Do the work while the block lasts. When the block is left, the work has ended, so its workspace can be saved."""
+async def run_in_background(work: Awaitable[T]) -> AsyncIterator[asyncio.Future[T]]:
+    """Run the work in the background during the block.
+
+    On exit, cancel it and wait until it has ended, so that its workspace can be saved.
+    """
     doing = asyncio.ensure_future(work)
     try:
         yield doing

@@ -17,8 +17,8 @@ from typing import Self
 from cluster.agents.git.command import Git, GitError, join_nul_terminated, temporary_folder
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.text import named_files, one_line
-from cluster.runtime.durable import new_file
+from cluster.agents.policy.text import format_path_list, to_one_line
+from cluster.runtime.durable import replace_file_atomically
 
 _HEADS = "refs/heads/"
 _NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
@@ -72,7 +72,7 @@ class DestinationBranch:
         if branch.startswith("swoosh/"):
             raise ValueError(f"{branch} is a name for SWOOSH's own branches; use a branch of yours")
         if new_branch and ("@{" in branch or not await git.succeeds("check-ref-format", "--branch", branch)):
-            raise ValueError(f"{one_line(branch)} is not a valid name for a branch; choose another")
+            raise ValueError(f"{to_one_line(branch)} is not a valid name for a branch; choose another")
         if new_branch and await git.resolve(_HEADS + branch):
             raise ValueError(f"the branch {branch} exists; choose another name, or switch to it and leave out --branch")
         return cls(home, branch, start, bool(new_branch))
@@ -102,13 +102,14 @@ class DestinationBranch:
         arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
         if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *arguments)]:
             raise ValueError(
-                f"you have uncommitted changes in {named_files(changed)}; commit or stash them, {_NEW_BRANCH_ADVICE}"
+                f"you have uncommitted changes in {format_path_list(changed)}; commit or stash them, "
+                f"{_NEW_BRANCH_ADVICE}"
             )
         added, deleted = [await _list_changed_paths(git, self.start, commit, kind) for kind in "AD"]
         emptied = {str(folder) for path in deleted for folder in Path(path).parents}
         if occupied := sorted(path for path in added - emptied if os.path.lexists(self.home.top / path)):
             raise ValueError(
-                f"the work would overwrite files that git does not track: {named_files(occupied)}; "
+                f"the work would overwrite files that git does not track: {format_path_list(occupied)}; "
                 f"move them, {_NEW_BRANCH_ADVICE}"
             )
 
@@ -131,7 +132,7 @@ class DestinationBranch:
             old = "" if self.is_new else self.start
             await git(*_NO_HOOKS, "update-ref", "-m", "swoosh take", _HEADS + self.branch, commit, old)
             return
-        with new_file(await _journal_path(git)) as draft:
+        with replace_file_atomically(await _journal_path(git)) as draft:
             draft.write_text(f"{self.start} {commit}\n")
         options = ("--quiet", "--ff-only", "--no-squash", "--no-autostash", "--no-overwrite-ignore")
         try:

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, git
 from cluster.agents.home import Home
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.text import to_one_line
 from swoosh.state import TaskRules
 
 
@@ -26,7 +26,7 @@ async def plan_manual_merge(home: Home, rules: TaskRules) -> ManualMerge:
 
     If the project uses pull requests, the remote's base branch takes the place of the target.
     """
-    target, base = rules.base if rules.delivery else rules.target or TARGET, rules.base
+    target, base = rules.base if rules.delivery else rules.target or DEFAULT_TARGET_BRANCH, rules.base
     tip = await Branches(home.git_folder, home.remote).tip(target)
     user_tip = await Branches(home.git_folder).tip(base)
     commits = int(await git(home.git_folder, "rev-list", "--count", f"{user_tip or 'HEAD'}..{tip}")) if tip else 0
@@ -46,4 +46,6 @@ async def list_commits_by_people(folder: Path, base: str, tip: str) -> dict[str,
     """Return {commit: subject} for the commits in ``base..tip`` that people have made, not agents or mergers."""
     output = await git(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
     commits = (line.split(" ", 2) for line in output.split("\n") if line)
-    return {commit: one_line(subject) for commit, email, subject in commits if not email.endswith(AGENT_EMAIL_SUFFIX)}
+    return {
+        commit: to_one_line(subject) for commit, email, subject in commits if not email.endswith(AGENT_EMAIL_SUFFIX)
+    }

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from cluster.agents.changes.comparison import Comparison, NothingToShow, Work, fetch_content
-from cluster.agents.changes.entries import with_counts
-from cluster.agents.changes.isolated import isolated
-from cluster.agents.changes.reapply import reapply
-from cluster.agents.changes.visible import spelled_out
+from cluster.agents.changes.comparison import NoWorkToShow, ShownWorkKind, WorkComparison, fetch_changed_blobs
+from cluster.agents.changes.entries import read_changes_with_counts
+from cluster.agents.changes.isolated import open_isolated_repository
+from cluster.agents.changes.reapply import reapply_change
+from cluster.agents.changes.visible import escape_invisible_characters
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.status.result import Outstanding, Size
-from cluster.agents.policy.text import named_files
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.status.result import ChangeSize, OutstandingWork
+from cluster.agents.policy.text import format_path_list
 from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.take.untaken import compare_with_target
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules, TaskState
 
 TAKE_COMMAND = "swoosh take"
 
 
-async def read_outstanding_work(home: Home, board: Seen, queue: MergeQueue) -> Outstanding:
+async def read_outstanding_work(home: Home, board: BoardSnapshot, queue: MergeQueue) -> OutstandingWork:
     """Return the merged tasks that the user's branch lacks, their total size, and the command that takes them.
 
     Raise ``RepositoryError`` if git fails, or if the remote is unavailable.
@@ -30,25 +30,25 @@ async def read_outstanding_work(home: Home, board: Seen, queue: MergeQueue) -> O
     rules = board.rules
     try:
         change = await compare_with_merged_work(home, rules)
-    except NothingToShow:
-        return Outstanding((), Size(0, 0, 0), TAKE_COMMAND)
+    except NoWorkToShow:
+        return OutstandingWork((), ChangeSize(0, 0, 0), TAKE_COMMAND)
     if rules.delivery:
         tasks, is_outdated = await _list_unpulled_tasks(home, board, change), False
     else:
         untaken, is_outdated = await compare_with_target(home, board, queue)
         tasks = [each.task for each in untaken]
-    with isolated(home, change.commit) as git:
-        counts = [each or (0, 0) for _, each in await with_counts(git, change.old, change.head)]
-    size = Size(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
+    with open_isolated_repository(home, change.commit) as git:
+        counts = [each or (0, 0) for _, each in await read_changes_with_counts(git, change.old, change.head)]
+    size = ChangeSize(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
     command = (
         (await plan_manual_merge(home, rules)).command
         if rules.delivery or home.top == home.git_folder
         else TAKE_COMMAND
     )
-    return Outstanding(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
+    return OutstandingWork(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
 
 
-async def _list_unpulled_tasks(home: Home, board: Seen, change: Comparison) -> list[str]:
+async def _list_unpulled_tasks(home: Home, board: BoardSnapshot, change: WorkComparison) -> list[str]:
     """Return the tasks that a forge has merged, and that the user's branch lacks."""
     # A pull request may also have merged the work of its dependencies.
     by_merge = defaultdict[str, list[str]](list)
@@ -65,7 +65,7 @@ async def read_user_tip(home: Home, rules: TaskRules) -> str | None:
     return await local.tip(rules.base) or await local.git.resolve("HEAD")
 
 
-async def compare_with_merged_work(home: Home, rules: TaskRules) -> Comparison:
+async def compare_with_merged_work(home: Home, rules: TaskRules) -> WorkComparison:
     """Compare the user's branch with what it would be after taking all merged work.
 
     Work that the user has already taken, in whatever way, does not show in the comparison.
@@ -73,16 +73,19 @@ async def compare_with_merged_work(home: Home, rules: TaskRules) -> Comparison:
     Raises:
         RepositoryError: there is no merged work, or it cannot be read.
     """
-    branches, target = Branches(home.git_folder, home.remote), rules.base if rules.delivery else rules.target or TARGET
+    branches, target = (
+        Branches(home.git_folder, home.remote),
+        rules.base if rules.delivery else rules.target or DEFAULT_TARGET_BRANCH,
+    )
     tip, user_tip = await branches.tip(target), await read_user_tip(home, rules)
     if not tip or not user_tip:
-        raise NothingToShow("no work has been merged yet")
+        raise NoWorkToShow("no work has been merged yet")
     fork = await branches.merge_base(user_tip, tip)
-    await fetch_content(home, fork, tip, user_tip)
-    with isolated(home, tip) as git:
-        tree, conflicts = await reapply(git, fork, tip, user_tip)
+    await fetch_changed_blobs(home, fork, tip, user_tip)
+    with open_isolated_repository(home, tip) as git:
+        tree, conflicts = await reapply_change(git, fork, tip, user_tip)
     if not conflicts:
-        return Comparison(Work.MERGED, tip, user_tip, user_tip, tree)
-    files = named_files([spelled_out(each) for each in conflicts])
+        return WorkComparison(ShownWorkKind.MERGED, tip, user_tip, user_tip, tree)
+    files = format_path_list([escape_invisible_characters(each) for each in conflicts])
     notice = f"Your branch has other changes in {files}. So this shows all of {target} since it left your branch."
-    return Comparison(Work.MERGED, tip, fork, fork, tip, notices=(notice,))
+    return WorkComparison(ShownWorkKind.MERGED, tip, fork, fork, tip, notices=(notice,))

@@ -12,7 +12,7 @@ from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.take.policy.selection import find_reverted_pairs
 from cluster.agents.take.untaken import UntakenMerge
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 
 _TRIALS_MAX = 20
 """At most this many possible prerequisites of a conflicting change are tested by leaving them out."""
@@ -53,7 +53,7 @@ class ChangeSeries:
     git: Git
     untaken: Sequence[UntakenMerge]
     start: TrialMerge
-    board: Seen
+    board: BoardSnapshot
 
     async def apply(self, positions: Sequence[int]) -> AppliedSeries | SeriesConflict:
         """Apply the changes at these positions, and stop at the first conflict."""

@@ -25,11 +25,16 @@ from cluster.agents.merging.interfaces import TrialMerge
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.names import try_lock
-from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.policy.commits.user_messages import SUBJECTS_READ, are_conventional, messages_for, naming
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
+from cluster.agents.policy.commits.user_messages import (
+    STYLE_SAMPLE_COMMITS,
+    are_conventional_commits,
+    build_commit_messages,
+    ensure_change_trailer,
+)
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.text import listed, named_files
+from cluster.agents.policy.text import format_name_list, format_path_list
 from cluster.agents.receipts.change_format import PassedCheck, Sign, sign_change_receipt
 from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.history import read_commits
@@ -41,10 +46,10 @@ from cluster.agents.take.destination import DestinationBranch, restore_checkout
 from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
 from cluster.agents.take.series import AppliedChange, ChangeSeries, SeriesConflict
 from cluster.agents.take.untaken import UntakenMerge, list_untaken_work
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate_hooks import HookRefused
-from cluster.agents.workspace.message_hooks import accepted_messages
-from swoosh.client.tasks import Seen
+from cluster.agents.workspace.message_hooks import choose_accepted_messages
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue
 
 
@@ -103,8 +108,8 @@ class Taker:
     ``sign`` signs receipts with the user's key, and ``signer`` is the certificate chain of that key.
     """
 
-    workspaces: Workspaces
-    board: Seen
+    workspaces: WorkspaceFactory
+    board: BoardSnapshot
     queue: MergeQueue
     signer: tuple[ReceiptIdentity, ...]
     sign: Sign
@@ -182,7 +187,9 @@ class Taker:
                 )
             result, cancelled = await series.drop_reverted(result)
         if cancelled:
-            self.notify(f"Left out, because these tasks and their reverts cancel each other: {listed(cancelled)}.")
+            self.notify(
+                f"Left out, because these tasks and their reverts cancel each other: {format_name_list(cancelled)}."
+            )
         for name in result.empty:
             self.notify(f"Task {name} gets no commit, because it would change nothing.")
         return result.applied
@@ -199,17 +206,20 @@ class Taker:
     def _explain_conflict(
         self, conflict: SeriesConflict, earlier: Sequence[str], destination: DestinationBranch
     ) -> str:
-        work, files = conflict.work, named_files(conflict.files)
+        work, files = conflict.work, format_path_list(conflict.files)
         if earlier:
             arguments = [*self.options.tasks, *earlier] if self.options.tasks else ["--again"]
             command = shlex.join(
                 ["swoosh", "take", *arguments, *(["--branch", destination.branch] if destination.is_new else [])]
             )
-            return f"task {work.task} builds on changes to {files} by {listed(earlier)}; take them too: `{command}`"
+            return (
+                f"task {work.task} builds on changes to {files} by {format_name_list(earlier)}; take them too: "
+                f"`{command}`"
+            )
         return (
             f"task {work.task} conflicts with your branch in {files}. Take other tasks by naming them, or resolve the "
             f"conflict yourself with `git {f'pull {destination.home.remote}' if destination.home.remote else 'merge'} "
-            f"{self.board.rules.target or TARGET}`. If you have already taken and edited this work: "
+            f"{self.board.rules.target or DEFAULT_TARGET_BRANCH}`. If you have already taken and edited this work: "
             f"`{REBUILD_COMMAND} --taken {work.task}`"
         )
 
@@ -217,22 +227,24 @@ class Taker:
         self, destination: DestinationBranch, applied: Sequence[AppliedChange], user: UserCommitWriter
     ) -> list[str]:
         repository = GitMergeRepository(destination.home, self.workspaces.clock)
-        recent = await repository.history(destination.start, most=SUBJECTS_READ)
-        conventional = are_conventional([each.subject for each in recent if len(each.parents) <= 1])
+        recent = await repository.history(destination.start, most=STYLE_SAMPLE_COMMITS)
+        conventional = are_conventional_commits([each.subject for each in recent if len(each.parents) <= 1])
         merges = await repository.read_commits([each.work.merge for each in applied])
         submitted = {
             each.id: each.message for each in await repository.read_commits([each.parents[-1] for each in merges])
         }
         trailers, candidates = [user.sign_off] if self.options.signoff else [], []
         for (work, _), merge in zip(applied, merges, strict=True):
-            name, task = ChangeName.of(work.task, merge.submission), self.board.tasks[work.task]
+            name, task = SubmissionReference.from_commit(work.task, merge.submission), self.board.tasks[work.task]
             texts = submitted[merge.parents[-1]], merge.message
-            candidates.append((name, messages_for(name, task, *texts, conventional=conventional, more=trailers)))
+            candidates.append(
+                (name, build_commit_messages(name, task, *texts, conventional=conventional, more=trailers))
+            )
         if self.options.dry_run or not self.options.runs_hooks:
             return [messages[0] for _, messages in candidates]
         proposed = [(name.task, messages) for name, messages in candidates]
         try:
-            accepted = await accepted_messages(
+            accepted = await choose_accepted_messages(
                 self.workspaces, self.board.rules, destination.start, destination.branch, user.identity, proposed
             )
         except HookRefused as refusal:
@@ -240,7 +252,7 @@ class Taker:
                 f"{refusal}\nIf it wants a sign-off, add --signoff. Otherwise add --no-verify, and reword the commits "
                 "with `git rebase -i`"
             ) from None
-        return [naming(name, message) for (name, _), message in zip(candidates, accepted, strict=True)]
+        return [ensure_change_trailer(name, message) for (name, _), message in zip(candidates, accepted, strict=True)]
 
     def _find_check_state(self, tree: str) -> TakeCheckState:
         if not self.board.rules.check:

@@ -12,10 +12,10 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET, Target
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
+from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.runtime.clock import SystemClock
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue
 
 
@@ -42,30 +42,38 @@ class TargetDifference(NamedTuple):
 @asynccontextmanager
 async def open_for_comparison(home: Home) -> AsyncIterator[GitMergeRepository]:
     """Open the repository for a command that applies changes. Merge drivers run in the sandbox, if there is one."""
-    repository = GitMergeRepository(home, SystemClock(), await choose(None, SandboxMode.PROTECT, lambda _: None))
+    repository = GitMergeRepository(
+        home, SystemClock(), await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: None)
+    )
     async with repository.trial_merges:
         yield repository
 
 
-async def list_untaken_work(home: Home, board: Seen, queue: MergeQueue, onto: str | None = None) -> list[UntakenMerge]:
+async def list_untaken_work(
+    home: Home, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
+) -> list[UntakenMerge]:
     """Return the merged work that the commit ``onto`` lacks. See ``compare_with_target``."""
     return (await compare_with_target(home, board, queue, onto)).untaken
 
 
-async def compare_with_target(home: Home, board: Seen, queue: MergeQueue, onto: str | None = None) -> TargetDifference:
+async def compare_with_target(
+    home: Home, board: BoardSnapshot, queue: MergeQueue, onto: str | None = None
+) -> TargetDifference:
     """Return how the target differs from the commit ``onto``, which defaults to the user's local base branch.
 
     Raises:
         RepositoryError: git failed.
     """
     rules, local = board.rules, Branches(home.git_folder)
-    branch = rules.target or TARGET
+    branch = rules.target or DEFAULT_TARGET_BRANCH
     async with open_for_comparison(home) as repository:
         tip = (await repository.tips(branch)).get(branch)
         onto = onto or await local.tip(rules.base) or await local.git.resolve("HEAD")
         if not (tip and onto):
             return TargetDifference([], is_outdated=False)
-        comparison = await BranchComparer(repository, board, queue, Target(branch, tip, onto, rules)).compare()
+        comparison = await BranchComparer(
+            repository, board, queue, TargetBranchState(branch, tip, onto, rules)
+        ).compare()
     untaken = [
         UntakenMerge(each.task, each.id, each.change.before, each.change.after, each.doubt)
         for each in comparison.untaken

@@ -12,18 +12,18 @@ from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import PassOutcome
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS, CheckRecorder
-from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import (
-    TARGET,
-    Drift,
-    Remedy,
-    Target,
-    foreign_commits,
-    merged_tasks,
-    named_commits,
-    remedy,
+    DEFAULT_TARGET_BRANCH,
+    BranchDrift,
+    DriftRemedy,
+    TargetBranchState,
+    choose_drift_remedy,
+    find_foreign_commits,
+    format_newest_commits,
+    list_tasks_merged_by,
 )
-from cluster.agents.policy.text import SHORT, listed, named_files
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, format_path_list
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import CheckPurpose, MergeQueue, MergeWarning, TaskRules, TaskState
@@ -60,16 +60,16 @@ class TargetKeeper:
         self._warnings = notes.warnings
         self._last_check: _LastCheck | None = None
 
-    async def read(self, rules: TaskRules) -> Target:
+    async def read(self, rules: TaskRules) -> TargetBranchState:
         """Read the target and the base branch.
 
         Read the board before calling this, because a branch is moved before its commit is recorded.
         """
-        branch = rules.target or TARGET
+        branch = rules.target or DEFAULT_TARGET_BRANCH
         tips = await self._repository.tips(branch, *filter(None, [rules.base]))
-        return Target(branch, tips.get(branch, ""), tips.get(rules.base, ""), rules)
+        return TargetBranchState(branch, tips.get(branch, ""), tips.get(rules.base, ""), rules)
 
-    async def can_move(self, target: Target) -> bool:
+    async def can_move(self, target: TargetBranchState) -> bool:
         """Return whether the target may move.
 
         It may not while it is checked out, since the user's files would change.
@@ -77,10 +77,10 @@ class TargetKeeper:
         folder = await self._repository.find_checkout(target.branch)
         if folder:
             reason = f"{target.branch} is checked out in {folder}; switch to another branch there to let work merge"
-            self._notes.add_delay(MergeWarning(Problem.TARGET_CHECKED_OUT, reason))
+            self._notes.add_delay(MergeWarning(MergerProblem.TARGET_CHECKED_OUT, reason))
         return not folder
 
-    async def move(self, snapshot: QueueSnapshot, target: Target, commit: str, *tasks: str) -> bool:
+    async def move(self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str, *tasks: str) -> bool:
         """Move the target to ``commit``, and return whether it moved.
 
         It stays if somebody else has moved it, or if the board has changed in a way that affects these tasks.
@@ -101,8 +101,8 @@ class TargetKeeper:
     async def reconcile(
         self,
         snapshot: QueueSnapshot,
-        target: Target,
-        rebuild: Callable[[QueueSnapshot, Target], Awaitable[PassOutcome]],
+        target: TargetBranchState,
+        rebuild: Callable[[QueueSnapshot, TargetBranchState], Awaitable[PassOutcome]],
     ) -> PassOutcome:
         """Take one step to make the target branch and its recorded commit agree.
 
@@ -122,24 +122,24 @@ class TargetKeeper:
             if (progress := await rebuild(snapshot, target)) is not PassOutcome.NOTHING:
                 return progress
             return self._report_divergence(
-                target, f"its recorded commit {recorded[:SHORT]} is not in {repository.location}"
+                target, f"its recorded commit {recorded[:SHORT_COMMIT_DIGITS]} is not in {repository.location}"
             )
         if await is_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
                 return PassOutcome.BLOCKED
             await self.move(snapshot, target, recorded)
             return PassOutcome.CHANGED
-        drift, lost = Drift.AHEAD, []
+        drift, lost = BranchDrift.AHEAD, []
         if not await repository.contains(target.tip, recorded):
-            drift = Drift.REWOUND if await repository.contains(recorded, target.tip) else Drift.DIVERGED
+            drift = BranchDrift.REWOUND if await repository.contains(recorded, target.tip) else BranchDrift.DIVERGED
             lost = await self._find_lost_tasks(recorded, target.tip)
-        if (how := remedy(drift, lost)) is Remedy.RECORD:
+        if (how := choose_drift_remedy(drift, lost)) is DriftRemedy.RECORD:
             return await self._record_new_commits(snapshot, target, recorded)
         if (progress := await rebuild(snapshot, target)) is not PassOutcome.NOTHING:
             return progress
-        return await self._restore_lost_work(snapshot, target, recorded, how, listed(lost, _TASKS_NAMED_MAX))
+        return await self._restore_lost_work(snapshot, target, recorded, how, format_name_list(lost, _TASKS_NAMED_MAX))
 
-    async def _finish_rebuild(self, snapshot: QueueSnapshot, target: Target) -> bool:
+    async def _finish_rebuild(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
         """Record the new merge commits of the tasks that a rebuild has rebased. Return whether any were unrecorded."""
         repository, recorded, tasks = self._repository, snapshot.queue.commit, snapshot.board.tasks
         if not snapshot.following.replaced or not await repository.fetch_if_missing(recorded, rebuilt_branch(recorded)):
@@ -157,7 +157,7 @@ class TargetKeeper:
         ]
         return await self._log.record_work_locations(snapshot, carried=rebased)
 
-    async def _create_branch(self, snapshot: QueueSnapshot, target: Target, recorded: str) -> PassOutcome:
+    async def _create_branch(self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str) -> PassOutcome:
         """Create the target at the newest commit of the base branch.
 
         That commit is recorded first, because a branch that lacks the recorded commit would be restored.
@@ -168,7 +168,7 @@ class TargetKeeper:
         tip = (await self._repository.tips(base)).get(base) if base else None
         if not tip:
             reason = f"{target.branch} cannot begin yet: there is no branch {base}".strip()
-            self._notes.add_delay(missing := MergeWarning(Problem.BASE_MISSING, reason))
+            self._notes.add_delay(missing := MergeWarning(MergerProblem.BASE_MISSING, reason))
             self._warnings.warn(missing, quietly=True)
             return PassOutcome.BLOCKED
         if target.rules.base and await self._log.record_base_commit(snapshot, base, tip):
@@ -184,13 +184,15 @@ class TargetKeeper:
         if await self._log.record_target_move(snapshot, target.branch, tip) and lost:
             text = (
                 f"{target.branch} was deleted or renamed, and begins anew at {base}, which lacks the work on "
-                f"{listed(lost, _TASKS_NAMED_MAX)}"
+                f"{format_name_list(lost, _TASKS_NAMED_MAX)}"
             )
-            advice = f"To bring that back: git merge {recorded[:SHORT]}"
-            self._warnings.warn_of_event(MergeWarning(Problem.WORK_LOST, text, advice, commit=recorded))
+            advice = f"To bring that back: git merge {recorded[:SHORT_COMMIT_DIGITS]}"
+            self._warnings.warn_of_event(MergeWarning(MergerProblem.WORK_LOST, text, advice, commit=recorded))
         return PassOutcome.CHANGED
 
-    async def _record_new_commits(self, snapshot: QueueSnapshot, target: Target, recorded: str) -> PassOutcome:
+    async def _record_new_commits(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str
+    ) -> PassOutcome:
         """Record the target's new commit, and report the commits on it that did not come from a merger."""
         new = await self._repository.history(target.tip, without=[recorded, *filter(None, [target.base_tip])])
         checked = {each.tree for each in snapshot.queue.checks if each.passed}
@@ -198,14 +200,15 @@ class TargetKeeper:
             checked = {each.tree for each in new}
         elif new and new[-1].tree not in checked:  # commits that change no file need no check
             checked.add(await self._repository.tree(recorded))
-        foreign = foreign_commits(new, checked)
+        foreign = find_foreign_commits(new, checked)
         await self._repository.pin_target(target.tip)
         if (
             await self._log.record_target_move(snapshot, target.branch, target.tip, [each.id for each in foreign])
             and foreign
         ):
             self._notes.notify(
-                f"{target.branch} has commits that did not come through the merge queue: {named_commits(foreign)}. "
+                f"{target.branch} has commits that did not come through the merge queue: "
+                f"{format_newest_commits(foreign)}. "
                 "They are kept, but count as neither checked nor approved"
             )
         return PassOutcome.CHANGED
@@ -216,41 +219,43 @@ class TargetKeeper:
         return PassOutcome.CHANGED
 
     async def _restore_lost_work(
-        self, snapshot: QueueSnapshot, target: Target, recorded: str, how: Remedy, lost: str
+        self, snapshot: QueueSnapshot, target: TargetBranchState, recorded: str, how: DriftRemedy, lost: str
     ) -> PassOutcome:
         """Bring back the merged work that the branch has lost."""
         if not await self.can_move(target):
             return PassOutcome.BLOCKED
         commit: str | None = recorded
-        if how is Remedy.MERGE:
+        if how is DriftRemedy.MERGE:
             try:
                 commit = await self._merge_if_checked(
                     snapshot, target, recorded, f"Restore merged work on {target.branch}"
                 )
             except CommitsRejected as error:
                 reason = f"it has lost the work on {lost}, and its new commits do not fit that work"
-                advice = f"To restore the work, merge {recorded[:SHORT]} into the branch. {_RESET_ADVICE}"
+                advice = f"To restore the work, merge {recorded[:SHORT_COMMIT_DIGITS]} into the branch. {_RESET_ADVICE}"
                 return self._report_divergence(target, reason, advice, str(error))
         if commit and await self.move(snapshot, target, commit):
-            tip = target.tip[:SHORT]
+            tip = target.tip[:SHORT_COMMIT_DIGITS]
             text = f"{target.branch} was moved to {tip} and lost the work on {lost}, so that work was restored"
             advice = f"To discard it for good: swoosh target reset {tip}"
-            self._warnings.warn_of_event(MergeWarning(Problem.WORK_RESTORED, text, advice, commit=commit))
+            self._warnings.warn_of_event(MergeWarning(MergerProblem.WORK_RESTORED, text, advice, commit=commit))
         return PassOutcome.CHANGED
 
     def _report_divergence(
-        self, target: Target, reason: str, advice: str = _RESET_ADVICE, detail: str = ""
+        self, target: TargetBranchState, reason: str, advice: str = _RESET_ADVICE, detail: str = ""
     ) -> PassOutcome:
         text = f"nothing is merged into {target.branch}, because {reason}"
-        self._notes.add_delay(MergeWarning(Problem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
+        self._notes.add_delay(MergeWarning(MergerProblem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
         return PassOutcome.BLOCKED
 
     async def _find_lost_tasks(self, recorded: str, tip: str) -> list[str]:
-        return merged_tasks(await self._repository.history(recorded, without=[tip], first_parent=False))
+        return list_tasks_merged_by(await self._repository.history(recorded, without=[tip], first_parent=False))
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
-    async def _merge_if_checked(self, snapshot: QueueSnapshot, target: Target, commit: str, message: str) -> str | None:
+    async def _merge_if_checked(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, commit: str, message: str
+    ) -> str | None:
         """Return a merge of ``commit`` into the target if its check is recorded as passed.
 
         Otherwise run the check and return None.
@@ -261,14 +266,14 @@ class TargetKeeper:
         merged = await self._repository.merge(target.tip, commit, target.rules)
         if isinstance(merged, MergeConflict):
             raise CommitsRejected(
-                f"they conflict in {named_files(merged.files)}" if merged.files else "they have no common history"
+                f"they conflict in {format_path_list(merged.files)}" if merged.files else "they have no common history"
             )
         if not await self.ensure_checked(snapshot, target, merged):
             return None
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
     async def ensure_checked(
-        self, snapshot: QueueSnapshot, target: Target, merged: TrialMerge, *, for_receipts: bool = False
+        self, snapshot: QueueSnapshot, target: TargetBranchState, merged: TrialMerge, *, for_receipts: bool = False
     ) -> bool:
         """Return True if the log shows that these files have passed the check. Otherwise run it, and return False.
 

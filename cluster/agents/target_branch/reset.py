@@ -13,16 +13,16 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.merging.target import TARGET, is_merge_of, position_of
-from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.text import SHORT, listed, one_line
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, find_final_work_commit, is_merge_of_submission
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
 from cluster.agents.steps import is_refused_by
 from cluster.agents.target_branch.keeper import is_behind_reset
 from cluster.agents.target_branch.policy.reset import ResetPlan, find_unfinished_reverts, select_tasks_to_drop
 from swoosh import limits
 from swoosh.client import Accepted, Board
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskState
 
 TASKS_PER_STEP = limits.MEMBERS_MAX // 2
@@ -33,9 +33,9 @@ _TASKS_NAMED = 10
 class TargetResetter:
     """Plans a reset from one snapshot of the board, and carries it out if the target has not moved since."""
 
-    def __init__(self, home: Home, repository: MergeRepository, board: Seen, queue: MergeQueue) -> None:
+    def __init__(self, home: Home, repository: MergeRepository, board: BoardSnapshot, queue: MergeQueue) -> None:
         self._home, self._repository, self._board, self._queue = home, repository, board, queue
-        self._branch, self._base = board.rules.target or TARGET, board.rules.base
+        self._branch, self._base = board.rules.target or DEFAULT_TARGET_BRANCH, board.rules.base
         self._recorded = queue.commit if queue.branch == self._branch else ""
 
     async def plan(self, revision: str | None, *, drop: bool) -> ResetPlan | None:
@@ -128,7 +128,7 @@ class TargetResetter:
         commit = await Git(self._home.top).resolve(f"{tips.get(name, name)}{steps}^{{commit}}")
         if commit is None:
             raise ValueError(
-                f"there is no commit {one_line(revision)}; `git log --first-parent {self._branch}` lists them"
+                f"there is no commit {to_one_line(revision)}; `git log --first-parent {self._branch}` lists them"
             )
         return commit
 
@@ -145,7 +145,8 @@ class TargetResetter:
             if await self._repository.contains(tip, commit):
                 return
         raise ValueError(
-            f"a reset only goes back, and {self._branch} does not contain {commit[:SHORT]}. To bring that commit "
+            f"a reset only goes back, and {self._branch} does not contain {commit[:SHORT_COMMIT_DIGITS]}. "
+            "To bring that commit "
             f"there, merge it into {self._base or self._branch}"
         )
 
@@ -155,21 +156,26 @@ class TargetResetter:
         own = {each.id for each in await self._read_history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
         if taken := [
-            name for name in names if {position_of(tasks[name]), tasks[name].merged, tasks[name].commit} & own
+            name
+            for name in names
+            if {find_final_work_commit(tasks[name]), tasks[name].merged, tasks[name].commit} & own
         ]:
             raise ValueError(
-                f"{self._base} already has the work on {listed(taken, _TASKS_NAMED)}, so the merger would bring it "
+                f"{self._base} already has the work on {format_name_list(taken, _TASKS_NAMED)}, "
+                "so the merger would bring it "
                 f"back. Take it back with `swoosh task revert {taken[-1]}`, or name a later commit"
             )
 
-    async def _read_history(self, tips: list[str], *, without: list[str], first_parent: bool = False) -> list[Commit]:
-        commits: dict[str, Commit] = {}
+    async def _read_history(
+        self, tips: list[str], *, without: list[str], first_parent: bool = False
+    ) -> list[HistoryCommit]:
+        commits: dict[str, HistoryCommit] = {}
         for tip in tips:
             history = await self._repository.history(tip, without=without, first_parent=first_parent)
             commits.update((each.id, each) for each in history)
         return list(commits.values())
 
-    def _find_tasks_merged_in(self, commits: dict[str, Commit]) -> list[str]:
+    def _find_tasks_merged_in(self, commits: dict[str, HistoryCommit]) -> list[str]:
         """Return the tasks whose merge is among these commits. A task that was only just merged is still ACCEPTED."""
         tasks = self._board.tasks
         merges = {each.task: each for each in commits.values()}
@@ -177,7 +183,9 @@ class TargetResetter:
             name
             for name, task in tasks.items()
             if (task.state == TaskState.MERGED and task.merged in commits)
-            or (task.state == TaskState.ACCEPTED and name in merges and is_merge_of(merges[name], name, task))
+            or (
+                task.state == TaskState.ACCEPTED and name in merges and is_merge_of_submission(merges[name], name, task)
+            )
         ]
 
     async def _find_tasks_missing_from(self, commit: str) -> list[str]:
@@ -188,7 +196,9 @@ class TargetResetter:
             name for name, task in tasks.items() if task.state == TaskState.MERGED and task.merged not in commit_ids
         ]
 
-    async def _find_other_lost_commits(self, tips: list[str], without: list[str], names: list[str]) -> list[Commit]:
+    async def _find_other_lost_commits(
+        self, tips: list[str], without: list[str], names: list[str]
+    ) -> list[HistoryCommit]:
         """Return the commits that the target loses, apart from the merges of these tasks."""
         merges = {self._board.tasks[name].merged for name in names}
         lost = await self._read_history(tips, without=without, first_parent=True)
@@ -207,7 +217,7 @@ async def _record_reset(reset: ResetPlan, board: Board) -> None:
     if len(steps) == len(earlier):
         steps.append((last, (), False))
     previous, commit = reset.recorded, reset.commit.id
-    reason = f"its work was discarded when {reset.branch} was reset to {commit[:SHORT]}"
+    reason = f"its work was discarded when {reset.branch} was reset to {commit[:SHORT_COMMIT_DIGITS]}"
     for discarded, names, drop in steps:
         outcome = await board.reset_target(
             reset.branch,
@@ -221,7 +231,9 @@ async def _record_reset(reset: ResetPlan, board: Board) -> None:
         )
         if not isinstance(outcome, Accepted):
             raise ValueError(
-                _target_moved_message(reset) if is_refused_by(outcome, "target_unchanged") else why_not(outcome)
+                _target_moved_message(reset)
+                if is_refused_by(outcome, "target_unchanged")
+                else explain_unaccepted_step(outcome)
             )
         previous = commit
 

@@ -1,4 +1,7 @@
-"""The entries of a readable transcript. Its file has one on each line, as JSON; all their texts are scrubbed."""
+"""Defines the entries of a readable transcript.
+
+Its file has one JSON entry on each line, and all their texts are scrubbed.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,8 @@ from enum import StrEnum
 import msgspec
 
 
-class Kind(StrEnum):
-    """What an entry is."""
+class TranscriptEntryKind(StrEnum):
+    """Names the kind of a transcript entry."""
 
     PROMPT = "prompt"
     MESSAGE = "message"
@@ -16,7 +19,7 @@ class Kind(StrEnum):
     CALL = "call"
     RESULT = "result"
     OUTPUT = "output"
-    """Lines that the program printed and that are no events."""
+    """The entry holds lines that the program printed and that are not events."""
     ERROR = "error"
     PERSON = "person"
     REQUEST = "request"
@@ -24,20 +27,20 @@ class Kind(StrEnum):
     NOTE = "note"
 
 
-class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One thing that happened in a run.
+class TranscriptEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Records one event of a run.
 
     Attributes:
-        time_ms: when it was written, since 1970. None for a line of raw output.
-        text: what was said or printed. For a call, the command, file or pattern that it is about.
-        continues: the text goes on from that of the entry before it.
-        call: connects a call and its result.
-        detail: the other arguments of a call, or what a request is about.
-        diff: what a call changes in a file.
-        choices: the answers that a request offers.
+        time_ms: It is the Unix time at which the entry was written, or None for a line of raw output.
+        text: It is the message or output. For a call, it is the command, file or pattern that the call is about.
+        continues: The text continues that of the previous entry.
+        call: This id connects a call and its result.
+        detail: It holds the other arguments of a call, or the subject of a request.
+        diff: It shows the changes that a call makes to a file.
+        choices: These are the answers that a request offers.
     """
 
-    kind: Kind
+    kind: TranscriptEntryKind
     time_ms: int | None = None
     text: str = ""
     continues: bool = False

@@ -5,39 +5,42 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.agents.home import Home
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.text import to_one_line
 from swoosh.client import Key
 from swoosh.state import AttemptRole, BoardTask, TaskState
 
 
-def is_running(task: BoardTask, number: int, reviewer: str | None) -> bool:
-    """Whether an attempt runs. The board learns of a review only at its end, so for a review: whether it may run."""
+def is_attempt_running(task: BoardTask, number: int, reviewer: str | None) -> bool:
+    """Return whether an attempt is running.
+
+    For a review, return whether it may be running, since the board learns of a review only at its end.
+    """
     if reviewer is None:
         return (task.state, task.claims) == (TaskState.CLAIMED, number)
     reviews = {(each.number, each.agent) for each in task.attempts or () if each.role == AttemptRole.REVIEW}
     return (task.state, task.claims) == (TaskState.DONE, number) and (number, reviewer) not in reviews
 
 
-def why_missing(home: Home, task: BoardTask, number: int, reviewer: str | None) -> str:
-    """One or two sentences for the user."""
+def explain_missing_transcript(home: Home, task: BoardTask, number: int, reviewer: str | None) -> str:
+    """Explain to the user in one or two sentences why the transcript is missing."""
     role = AttemptRole.REVIEW if reviewer else AttemptRole.WORK
     if number > task.claims:
         return f"Attempt {number} has not begun."
-    if is_running(task, number, reviewer):
-        if reviewer is None and not _is_agent_of(home, task.owner):
-            return f"{one_line(task.agent)} works elsewhere, and its transcript stays in the repository there."
+    if is_attempt_running(task, number, reviewer):
+        if reviewer is None and not _is_local_agent(home, task.owner):
+            return f"{to_one_line(task.agent)} works elsewhere, and its transcript stays in the repository there."
         return "Nothing has been written yet. An agent that works through MCP leaves no transcript."
     for each in reversed(task.attempts or ()):
         if (each.number, each.role) == (number, role) and reviewer in (None, each.agent):
             if not each.transcript:
                 return "There is no transcript. The agent worked through MCP or the SDK, or its program never started."
-            if _is_agent_of(home, each.owner):
+            if _is_local_agent(home, each.owner):
                 return "The transcript has been deleted, by `swoosh clean` or to make room for newer ones."
-            return f"{one_line(each.agent)} worked elsewhere, and its transcript is in the repository there."
+            return f"{to_one_line(each.agent)} worked elsewhere, and its transcript is in the repository there."
     return "There is no transcript here. The agent ran elsewhere, or its transcript has been deleted."
 
 
-def _is_agent_of(home: Home, principal: str) -> bool:
+def _is_local_agent(home: Home, principal: str) -> bool:
     for path in home.agent_key_file("*").parent.glob("*.pem"):
         with suppress(OSError, ValueError):
             if Key.load(path).principal == principal:

@@ -10,33 +10,41 @@ from pathlib import Path
 
 from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.home import Membership
-from cluster.agents.policy.scrubbing import SECRET_WORD, Scrubber
+from cluster.agents.policy.scrubbing import SECRET_NAME_PATTERN, SecretScrubber
 
-_TOKEN_BYTES_MAX = 8 << 10
-_SECRET_VARIABLE = re.compile(SECRET_WORD, re.IGNORECASE)
-_ABOUT_A_SECRET = re.compile(r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE)
-_URL_PASSWORD = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
-
-
-def scrubber_for(logs: Path) -> Scrubber:
-    """A scrubber that knows the tokens of the repository with this folder of transcripts, those of its forge,
-    and the secrets among the variables of this process, which its agents inherit."""
-    return Scrubber([*_variables(), *CREDENTIALS.tokens, *_tokens(logs.parent)])
+_TOKEN_FILE_BYTES_MAX = 8 << 10
+_SECRET_VARIABLE_PATTERN = re.compile(SECRET_NAME_PATTERN, re.IGNORECASE)
+_NON_SECRET_VARIABLE_PATTERN = re.compile(
+    r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE
+)
+_URL_PASSWORD_PATTERN = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
 
 
-def _variables() -> Iterator[str]:
+def build_transcript_scrubber(logs: Path) -> SecretScrubber:
+    """Build a scrubber for the repository with this folder of transcripts.
+
+    It knows the repository's tokens, those of its forge, and the secrets in this process's environment, which its
+    agents inherit.
+    """
+    return SecretScrubber([*_find_environment_secrets(), *CREDENTIALS.tokens, *_read_token_files(logs.parent)])
+
+
+def _find_environment_secrets() -> Iterator[str]:
     for name, value in os.environ.items():
         is_path = value.startswith("/") and os.path.lexists(value)
-        if _SECRET_VARIABLE.search(name) and not _ABOUT_A_SECRET.search(name) and not is_path:
+        if _SECRET_VARIABLE_PATTERN.search(name) and not _NON_SECRET_VARIABLE_PATTERN.search(name) and not is_path:
             yield value
-        yield from _URL_PASSWORD.findall(value)
+        yield from _URL_PASSWORD_PATTERN.findall(value)
 
 
-def _tokens(folder: Path) -> Iterator[str]:
-    """The tokens in ``.git/swoosh``, and that of the cluster. Keys need no list, because their form is known."""
+def _read_token_files(folder: Path) -> Iterator[str]:
+    """Yield the tokens in ``.git/swoosh``, and that of the cluster.
+
+    Keys need not be listed, because they are recognized by their form.
+    """
     paths = [*folder.glob("*token*")]
     with suppress(OSError, ValueError):
         paths.append(Path(Membership.read(folder / "cluster.toml").token_file))
     for path in paths:
         with suppress(OSError, ValueError), path.open() as file:
-            yield file.read(_TOKEN_BYTES_MAX)
+            yield file.read(_TOKEN_FILE_BYTES_MAX)

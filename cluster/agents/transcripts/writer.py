@@ -14,49 +14,54 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.adapters import events
-from cluster.agents.policy.scrubbing import Scrubber
-from cluster.agents.policy.text import clean, one_line
-from cluster.agents.transcripts.entries import Entry, Kind
-from cluster.agents.transcripts.files import entries_beside
-from cluster.runtime.clock import Clock, Handle
+from cluster.agents.policy.scrubbing import SecretScrubber
+from cluster.agents.policy.text import sanitize_text, to_one_line
+from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
+from cluster.agents.transcripts.files import get_entries_path
+from cluster.runtime.clock import Clock, TimerHandle
 
-TEXT_CHARS_MAX = 40_000
-"""Of a longer text, an entry keeps the beginning and the end."""
-CONTINUED_BYTES_MAX = 32 << 10
+ENTRY_TEXT_CHARS_MAX = 40_000
+"""An entry keeps only the beginning and the end of a longer text."""
+CONTINUED_MESSAGE_BYTES_MAX = 32 << 10
 """When the pieces of a message have reached this size, the next piece begins a new entry."""
 FILE_BYTES_MAX, END_BYTES = 64 << 20, 8 << 20
 """Of a longer transcript, the file keeps the first entry and the last ``END_BYTES``."""
 GATHER_SECONDS, GATHER_CHARS = 0.05, 16_000
 """Fragments and lines of output are gathered into one entry for so long, or up to this length."""
-ACTIVITY_CHARS = 200
+ACTIVITY_LINE_CHARS_MAX = 200
 _SUBJECT_CHARS, _NAME_CHARS, _CHOICES_MAX, _CUT_CHARS = 4_000, 200, 20, 4_000
-_VISIBLE = str.maketrans("\r\x1b", "\N{SYMBOL FOR CARRIAGE RETURN}\N{SYMBOL FOR ESCAPE}")
-"""In a tool's arguments, these are shown and not obeyed, or they could hide a part of a command."""
-_SHORTENED = "SWOOSH has left out the middle of this transcript, because it was too long."
+_CONTROL_CHARACTER_SYMBOLS = str.maketrans("\r\x1b", "\N{SYMBOL FOR CARRIAGE RETURN}\N{SYMBOL FOR ESCAPE}")
+"""In a tool's arguments, these control characters are replaced by visible symbols, because they could hide a part
+of a command.
+"""
+_TRUNCATION_NOTE = "SWOOSH has left out the middle of this transcript, because it was too long."
 
 
 class TranscriptWriter:
-    """Writes the entries beside the raw output ``output``. With ``append``, it continues those of an earlier run.
+    """Writes a transcript's entries beside the raw output ``output``.
 
-    ``show`` receives each line about what the agent does. A tool's file in ``workspace`` is named by its relative path.
-    If the disk is full, entries are lost and nothing is raised: the raw output notices that too, and ends the run.
+    With ``append``, it continues those of an earlier run.
+
+    ``show`` receives each line about the agent's activity. A tool's file in ``workspace`` is named by its relative
+    path. If the disk is full, entries are lost and nothing is raised: writing the raw output fails too, and that ends
+    the run.
     """
 
     def __init__(
         self,
         output: Path,
-        scrubber: Scrubber,
+        scrubber: SecretScrubber,
         clock: Clock,
         *,
         append: bool = False,
         show: Callable[[str], None] | None = None,
         workspace: Path | None = None,
     ) -> None:
-        self._path, self._scrubber, self._clock, self._show = entries_beside(output), scrubber, clock, show
+        self._path, self._scrubber, self._clock, self._show = get_entries_path(output), scrubber, clock, show
         self._workspace = f"{workspace}/" if workspace else ""
         self.activity = ""
         """What the agent is doing now, in one scrubbed line."""
-        self._kind: Kind | None = None
+        self._kind: TranscriptEntryKind | None = None
         """The kind of the text that may still be continued."""
         self._waiting = ""
         """What is not written of it yet."""
@@ -64,147 +69,172 @@ class TranscriptWriter:
         """The end of what is written of it, and the size of the entries that continue each other."""
         self._unshown = ""
         """Its last line, until that is complete."""
-        self._timer: Handle | None = None
-        self._last: events.Event | None = None
+        self._timer: TimerHandle | None = None
+        self._last: events.AgentEvent | None = None
         if not append:
             self._path.unlink(missing_ok=True)
 
-    def write(self, event: events.Event) -> None:
-        """Add the next event. Some agents repeat their last message when they end, or a call; that is left out."""
-        if isinstance(event, events.Used | events.Progress | events.Denied) or self._repeats(event):
+    def write(self, event: events.AgentEvent) -> None:
+        """Add the next event. Skip a repetition of the last message or call, which some agents send."""
+        if isinstance(
+            event, events.UsageEvent | events.ProgressEvent | events.CommandDenied
+        ) or self._is_repeated_event(event):
             return
         self._last = event
         match event:
-            case events.Message(text=text, fragment=fragment):
-                self._gather(Kind.MESSAGE, text, is_piece=fragment)
-            case events.Thinking(text=text, fragment=fragment):
-                self._gather(Kind.THINKING, text, is_piece=fragment)
-            case events.Printed(text=text):
-                self._gather(Kind.OUTPUT, f"{text}\n", is_piece=True)
+            case events.MessageEvent(text=text, fragment=fragment):
+                self._buffer_text(TranscriptEntryKind.MESSAGE, text, is_piece=fragment)
+            case events.ThinkingEvent(text=text, fragment=fragment):
+                self._buffer_text(TranscriptEntryKind.THINKING, text, is_piece=fragment)
+            case events.PrintedLine(text=text):
+                self._buffer_text(TranscriptEntryKind.OUTPUT, f"{text}\n", is_piece=True)
             case _:
-                if entry := self._entry(event):
+                if entry := self._convert_event_to_entry(event):
                     self.close()
-                    self._append(entry)
-                    self._announce(entry)
+                    self._append_entry(entry)
+                    self._report_entry_activity(entry)
 
     def close(self) -> None:
-        """Write what was held back. Call it when a run ends, however it ends."""
-        self._flush(is_complete=True)
+        """Write the buffered text. Call this when a run ends, however it ends."""
+        self._flush_buffered_text(is_complete=True)
         self._show_lines(self._unshown)
         self._kind, self._written, self._written_bytes, self._unshown = None, "", 0, ""
 
-    def _repeats(self, event: events.Event) -> bool:
+    def _is_repeated_event(self, event: events.AgentEvent) -> bool:
         match self._last, event:
-            case events.Message(text=before), events.Message(text=text, fragment=False):
+            case events.MessageEvent(text=before), events.MessageEvent(text=text, fragment=False):
                 return text == before
             case events.ToolCall(id=before), events.ToolCall(id=call):
                 return call == before != "" and event == self._last
             case _:
                 return False
 
-    def _gather(self, kind: Kind, text: str, *, is_piece: bool) -> None:
+    def _buffer_text(self, kind: TranscriptEntryKind, text: str, *, is_piece: bool) -> None:
         if kind is not self._kind or not is_piece:
             self.close()
         if self._waiting and len(self._waiting) + len(text) > GATHER_CHARS:
-            self._flush(is_complete=len(self._waiting) > TEXT_CHARS_MAX)  # no secret is one word of that length
+            self._flush_buffered_text(
+                is_complete=len(self._waiting) > ENTRY_TEXT_CHARS_MAX
+            )  # no secret is one word of that length
         self._kind, self._waiting = kind, self._waiting + text
         if is_piece:
-            self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush)
+            self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush_buffered_text)
         else:
             self.close()
 
-    def _flush(self, *, is_complete: bool = False) -> None:
+    def _flush_buffered_text(self, *, is_complete: bool = False) -> None:
         if self._timer:
             self._timer.cancel()
         text, self._timer = self._waiting, None
-        length = len(text) if is_complete else self._scrubber.finished_length(text)
+        length = len(text) if is_complete else self._scrubber.measure_scrubbable_prefix(text)
         self._waiting = text[length:]
         if self._kind is None or not length:
             return
-        text = self._scrubbed(text[:length], before=self._written)
-        continues = 0 < self._written_bytes < CONTINUED_BYTES_MAX
-        size = self._append(Entry(self._kind, self._now_ms(), text, continues))
+        text = self._scrub_and_truncate(text[:length], before=self._written)
+        continues = 0 < self._written_bytes < CONTINUED_MESSAGE_BYTES_MAX
+        size = self._append_entry(TranscriptEntry(self._kind, self._get_now_ms(), text, continues))
         self._written, self._written_bytes = (
             (self._written + text)[-_CUT_CHARS:],
             self._written_bytes * continues + size,
         )
-        if self._kind is not Kind.THINKING:
+        if self._kind is not TranscriptEntryKind.THINKING:
             lines, _, rest = (self._unshown + text).rpartition("\n")
             self._show_lines(lines)
             self._unshown = rest[:_SUBJECT_CHARS]
-            latest = self._written.rstrip().rpartition("\n")[2] if self._kind is Kind.OUTPUT else self._written
-            self._note_activity(latest)
+            latest = (
+                self._written.rstrip().rpartition("\n")[2]
+                if self._kind is TranscriptEntryKind.OUTPUT
+                else self._written
+            )
+            self._update_activity(latest)
 
-    def _entry(self, event: events.Event) -> Entry | None:
-        now, scrubbed = self._now_ms(), self._scrubbed
+    def _convert_event_to_entry(self, event: events.AgentEvent) -> TranscriptEntry | None:
+        now, scrubbed = self._get_now_ms(), self._scrub_and_truncate
         match event:
             case events.ToolCall():
-                return Entry(
-                    Kind.CALL,
+                return TranscriptEntry(
+                    TranscriptEntryKind.CALL,
                     now,
-                    scrubbed(event.subject.removeprefix(self._workspace).translate(_VISIBLE), _SUBJECT_CHARS),
+                    scrubbed(
+                        event.subject.removeprefix(self._workspace).translate(_CONTROL_CHARACTER_SYMBOLS),
+                        _SUBJECT_CHARS,
+                    ),
                     tool=scrubbed(event.tool, _NAME_CHARS),
                     call=scrubbed(event.id, _NAME_CHARS),
-                    detail=scrubbed(event.detail.translate(_VISIBLE)),
-                    diff=scrubbed(event.diff.translate(_VISIBLE)),
+                    detail=scrubbed(event.detail.translate(_CONTROL_CHARACTER_SYMBOLS)),
+                    diff=scrubbed(event.diff.translate(_CONTROL_CHARACTER_SYMBOLS)),
                 )
             case events.ToolResult(failed=failed, exit_code=code):
                 call = scrubbed(event.id, _NAME_CHARS)
-                return Entry(Kind.RESULT, now, scrubbed(event.output), call=call, failed=failed, exit_code=code)
-            case events.Error(message=text, retrying=retrying):
-                return Entry(Kind.ERROR, now, scrubbed(f"waits to try again: {text}" if retrying else text))
-            case events.Asked(request=request):
-                choices = tuple(scrubbed(each.label, _NAME_CHARS) for each in request.choices[:_CHOICES_MAX])
-                return Entry(
-                    Kind.REQUEST, now, scrubbed(request.text), detail=scrubbed(request.detail), choices=choices
+                return TranscriptEntry(
+                    TranscriptEntryKind.RESULT, now, scrubbed(event.output), call=call, failed=failed, exit_code=code
                 )
-            case events.Prompt(text=text):
-                return Entry(Kind.PROMPT, now, scrubbed(text))
+            case events.ErrorEvent(message=text, retrying=retrying):
+                return TranscriptEntry(
+                    TranscriptEntryKind.ERROR, now, scrubbed(f"waits to try again: {text}" if retrying else text)
+                )
+            case events.RequestEvent(request=request):
+                choices = tuple(scrubbed(each.label, _NAME_CHARS) for each in request.choices[:_CHOICES_MAX])
+                return TranscriptEntry(
+                    TranscriptEntryKind.REQUEST,
+                    now,
+                    scrubbed(request.text),
+                    detail=scrubbed(request.detail),
+                    choices=choices,
+                )
+            case events.PromptEvent(text=text):
+                return TranscriptEntry(TranscriptEntryKind.PROMPT, now, scrubbed(text))
             case events.PersonMessage(text=text):
-                return Entry(Kind.PERSON, now, scrubbed(text))
-            case events.Answered(text=text):
-                return Entry(Kind.ANSWER, now, scrubbed(text))
-            case events.Note(text=text):
-                return Entry(Kind.NOTE, now, scrubbed(text))
+                return TranscriptEntry(TranscriptEntryKind.PERSON, now, scrubbed(text))
+            case events.AnswerEvent(text=text):
+                return TranscriptEntry(TranscriptEntryKind.ANSWER, now, scrubbed(text))
+            case events.NoteEvent(text=text):
+                return TranscriptEntry(TranscriptEntryKind.NOTE, now, scrubbed(text))
             case _:
                 return None
 
-    def _scrubbed(self, text: str, chars: int = TEXT_CHARS_MAX, before: str = "") -> str:
-        """A text of about ``chars`` characters at most. It is scrubbed beyond each cut, which may divide a secret."""
+    def _scrub_and_truncate(self, text: str, chars: int = ENTRY_TEXT_CHARS_MAX, before: str = "") -> str:
+        """Scrub a text and shorten it to about ``chars`` characters at most.
+
+        Scrubbing extends beyond each cut, because a cut may divide a secret.
+        """
         if len(text) <= chars + 2 * _CUT_CHARS:
-            text = self._scrubber.scrub_after(before, text)
+            text = self._scrubber.scrub_continuation(before, text)
             if len(text) <= chars:
                 return text
             start, end = text[: chars // 2], text[-chars // 2 :]
         else:
-            start = self._scrubber.scrub_after(before, text[: chars // 2 + _CUT_CHARS])[:-_CUT_CHARS]
+            start = self._scrubber.scrub_continuation(before, text[: chars // 2 + _CUT_CHARS])[:-_CUT_CHARS]
             end = self._scrubber.scrub(text[-chars // 2 - _CUT_CHARS :])[_CUT_CHARS:]
         return f"{start}\n[about {len(text) - chars:,} characters are left out]\n{end}"
 
-    def _announce(self, entry: Entry) -> None:
+    def _report_entry_activity(self, entry: TranscriptEntry) -> None:
         match entry.kind:
-            case Kind.CALL:
+            case TranscriptEntryKind.CALL:
                 words = f"{entry.tool}: {entry.text}" if entry.text else entry.tool
-            case Kind.REQUEST:
+            case TranscriptEntryKind.REQUEST:
                 words = f"asks: {entry.text}"
-            case Kind.ERROR:
+            case TranscriptEntryKind.ERROR:
                 words = entry.text
             case _:
                 return
-        self._note_activity(words)
+        self._update_activity(words)
         self._show_lines(words)
 
-    def _note_activity(self, text: str) -> None:
-        """Joining lines and cutting can give a text the form of a secret, so it is cleaned once more for the log."""
-        line = one_line(text[: 4 * ACTIVITY_CHARS])[:ACTIVITY_CHARS]
-        self.activity = clean(line)[:ACTIVITY_CHARS] or self.activity
+    def _update_activity(self, text: str) -> None:
+        """Set the activity line from the text.
+
+        Sanitize it once more for the log, since joining lines and cutting can give a text the form of a secret.
+        """
+        line = to_one_line(text[: 4 * ACTIVITY_LINE_CHARS_MAX])[:ACTIVITY_LINE_CHARS_MAX]
+        self.activity = sanitize_text(line)[:ACTIVITY_LINE_CHARS_MAX] or self.activity
 
     def _show_lines(self, text: str) -> None:
         if self._show:
             for line in filter(str.strip, text.splitlines()):
                 self._show(line[:_SUBJECT_CHARS].rstrip())
 
-    def _append(self, entry: Entry) -> int:
+    def _append_entry(self, entry: TranscriptEntry) -> int:
         """Write one entry, and return its size."""
         line = msgspec.json.encode(entry) + b"\n"
         with suppress(OSError):
@@ -213,21 +243,29 @@ class TranscriptWriter:
                 file.write(line)
                 size = file.tell()
             if size > FILE_BYTES_MAX:
-                self._shorten()
+                self._truncate_file()
         return len(line)
 
-    def _shorten(self) -> None:
-        """Replace the file, so that readers notice that their positions in it are out of date."""
+    def _truncate_file(self) -> None:
+        """Remove the middle of the transcript.
+
+        Replace the file, so that readers notice that their positions in it are out of date.
+        """
         with self._path.open("rb") as file:
             first = file.readline()
             file.seek(-END_BYTES, os.SEEK_END)
             end = file.read().partition(b"\n")[2]
         draft = self._path.with_suffix(".new")
         try:
-            draft.write_bytes(first + msgspec.json.encode(Entry(Kind.NOTE, self._now_ms(), _SHORTENED)) + b"\n" + end)
+            draft.write_bytes(
+                first
+                + msgspec.json.encode(TranscriptEntry(TranscriptEntryKind.NOTE, self._get_now_ms(), _TRUNCATION_NOTE))
+                + b"\n"
+                + end
+            )
             draft.replace(self._path)
         finally:
             draft.unlink(missing_ok=True)
 
-    def _now_ms(self) -> int:
+    def _get_now_ms(self) -> int:
         return self._clock.wall_us() // 1_000

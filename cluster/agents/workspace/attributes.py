@@ -1,6 +1,6 @@
-"""Files that only look changed, because they were committed before ``.gitattributes`` had a rule for them.
+"""Handles files that only look changed, because they were committed before ``.gitattributes`` had a rule for them.
 
-Git would store such a file differently today: with other line ends, or as a pointer of Git LFS. In the user's checkout
+Git would store such a file differently today: with other line endings, or as a Git LFS pointer. In the user's checkout
 it still counts as unchanged, since its timestamp matches the index and git does not read it. In a fresh checkout git
 does read it, and then refuses merges, and commits it with any other work.
 """
@@ -14,30 +14,32 @@ from pathlib import Path
 
 from cluster.agents.git.command import Git, join_nul_terminated
 
-_CONVERSION = re.compile(rb"(?m)^[^#\n]*\s(?:text(?!=auto)|crlf|ident|eol=|filter=|working-tree-encoding=)")
-_NO_CONVERSION = b"\n* -text -crlf -ident !eol !filter !working-tree-encoding\n"
-_AGE_SECONDS = 60
+_CONVERSION_ATTRIBUTE_PATTERN = re.compile(
+    rb"(?m)^[^#\n]*\s(?:text(?!=auto)|crlf|ident|eol=|filter=|working-tree-encoding=)"
+)
+_DISABLE_CONVERSIONS_RULE = b"\n* -text -crlf -ident !eol !filter !working-tree-encoding\n"
+_BACKDATE_SECONDS = 60
 
 
 async def hide_false_changes(git: Git) -> None:
-    """Right after a checkout, bring such files into the state that they have in the user's checkout.
+    """Make files that only look modified after a checkout count as unchanged, as they do in the user's checkout.
 
     Each gets the bytes of its blob and an older timestamp, which the index records while all conversions are switched
-    off. An edit to the file is seen and converted as usual.
+    off. An edit to the file is noticed and converted as usual.
     """
-    if not await _converts(git):
+    if not await _has_conversion_attributes(git):
         return
-    names = list(await _modified(git))
+    names = list(await _list_modified_blobs(git))
     attributes = git.folder / ".git" / "info" / "attributes"
     if not names or attributes.resolve() != attributes or not (git.folder / ".git").is_dir():
         return
     attributes.parent.mkdir(exist_ok=True)
     before = attributes.read_bytes() if attributes.exists() else b""
-    attributes.write_bytes(before + _NO_CONVERSION)
+    attributes.write_bytes(before + _DISABLE_CONVERSIONS_RULE)
     try:
         await git("checkout-index", "--force", "-z", "--stdin", send=join_nul_terminated(names))
         for name in names:
-            earlier = (git.folder / name).stat().st_mtime - _AGE_SECONDS
+            earlier = (git.folder / name).stat().st_mtime - _BACKDATE_SECONDS
             os.utime(git.folder / name, (earlier, earlier))
         await git("update-index", "-z", "--stdin", send=join_nul_terminated(names))
     finally:
@@ -45,14 +47,16 @@ async def hide_false_changes(git: Git) -> None:
     await git.succeeds("update-index", "-q", "--refresh")  # other converted files looked changed meanwhile
 
 
-async def false_changes(git: Git, temporary: Path) -> list[str]:
-    """The files that git takes for modified, although they are as the index has them or as it checks them out.
+async def find_falsely_modified_files(git: Git, temporary: Path) -> list[str]:
+    """Return the files that git considers modified, although they match the index's blob or its checked-out form.
 
-    This finds those that were touched after the checkout. ``temporary`` is a folder that this may fill.
+    This finds those that were touched after the checkout. ``temporary`` is a folder that this may write to.
     """
-    if not await _converts(git):
+    if not await _has_conversion_attributes(git):
         return []
-    blobs = {name: blob for name, blob in (await _modified(git)).items() if not re.search(r'^"|[\r\n]', name)}
+    blobs = {
+        name: blob for name, blob in (await _list_modified_blobs(git)).items() if not re.search(r'^"|[\r\n]', name)
+    }
     if not blobs:
         return []
     hashed = await git("hash-object", "--no-filters", "--stdin-paths", send="".join(f"{name}\n" for name in blobs))
@@ -62,15 +66,18 @@ async def false_changes(git: Git, temporary: Path) -> list[str]:
     return [name for name in blobs if name in same or filecmp.cmp(git.folder / name, temporary / name, shallow=False)]
 
 
-async def _converts(git: Git) -> bool:
-    """Whether any attribute converts files. Most repositories have none, and are spared reading all their files."""
+async def _has_conversion_attributes(git: Git) -> bool:
+    """Return whether any git attribute converts files.
+
+    Most repositories have none, which saves reading all their files.
+    """
     names = [".git/info/attributes", *await git.read_entries("ls-files", "-z", "--", "*.gitattributes")]
     paths = (git.folder / name for name in names)
-    return any(path.is_file() and _CONVERSION.search(path.read_bytes()) for path in paths)
+    return any(path.is_file() and _CONVERSION_ATTRIBUTE_PATTERN.search(path.read_bytes()) for path in paths)
 
 
-async def _modified(git: Git) -> dict[str, str]:
-    """{path: blob in the index} of the regular files that may differ from it in content only."""
+async def _list_modified_blobs(git: Git) -> dict[str, str]:
+    """Map each regular file that may differ from the index in content only to its blob in the index."""
     fields = await git.read_entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
     rows = ((name, *about.removeprefix(":").split()) for about, name in zip(fields[::2], fields[1::2], strict=True))
     return {name: blob for name, old, new, blob, _, status in rows if status == "M" and old == new and old[:3] == "100"}

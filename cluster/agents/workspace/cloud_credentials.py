@@ -1,4 +1,4 @@
-"""What is hidden from an agent that may run any command: container services, and the usual credentials of clouds."""
+"""Lists what is hidden from an agent that may run any command: container services, and the usual cloud credentials."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.agents.home import config_folder
-from cluster.agents.policy.attempts.permissions import Cloud
+from cluster.agents.policy.attempts.permissions import CloudProvider
 
 
 @dataclass(frozen=True, slots=True)
-class _Credentials:
-    """``pointers`` are variables that name files, folders or sockets. ``secrets`` are variables that hold a secret."""
+class _CredentialLocations:
+    """Lists where a service keeps its credentials.
+
+    ``pointers`` are variables that name files, folders or sockets. ``secrets`` are variables that contain a secret.
+    """
 
     in_home: tuple[str, ...] = ()
     in_config: tuple[str, ...] = ()
@@ -21,8 +24,8 @@ class _Credentials:
     secrets: tuple[str, ...] = ()
 
 
-_CLOUDS = {
-    Cloud.AWS: _Credentials(
+_CREDENTIALS_BY_CLOUD = {
+    CloudProvider.AWS: _CredentialLocations(
         in_home=(".aws", ".s3cfg"),
         pointers=(
             *("AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"),
@@ -34,12 +37,12 @@ _CLOUDS = {
             *("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
         ),
     ),
-    Cloud.GOOGLE: _Credentials(
+    CloudProvider.GOOGLE: _CredentialLocations(
         in_home=(".config/gcloud", ".boto", ".gsutil"),
         pointers=("GOOGLE_APPLICATION_CREDENTIALS", "CLOUDSDK_CONFIG", "CLOUDSDK_AUTH_CREDENTIAL_FILE_OVERRIDE"),
         secrets=("GOOGLE_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN"),
     ),
-    Cloud.AZURE: _Credentials(
+    CloudProvider.AZURE: _CredentialLocations(
         in_home=(".azure", ".azd"),
         pointers=("AZURE_CONFIG_DIR", "AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_FEDERATED_TOKEN_FILE"),
         secrets=(
@@ -48,7 +51,7 @@ _CLOUDS = {
         ),
     ),
 }
-_OTHERS = _Credentials(
+_OTHER_SERVICE_CREDENTIALS = _CredentialLocations(
     in_home=(
         *(".docker", ".colima", ".kube", ".oci", ".fly/config.yml", ".wrangler", ".vault-token"),
         *(".terraformrc", ".terraform.d/credentials.tfrc.json", ".pulumi/credentials.json"),
@@ -61,19 +64,22 @@ _OTHERS = _Credentials(
         *("VAULT_TOKEN", "TF_TOKEN_app_terraform_io", "PULUMI_ACCESS_TOKEN"),
     ),
 )
-_IN_RUNTIME_FOLDERS = ("docker.sock", "docker", "podman", "containerd", "secrets/kubernetes.io")
+_CONTAINER_RUNTIME_PATHS = ("docker.sock", "docker", "podman", "containerd", "secrets/kubernetes.io")
 
 
-def variables(kept: Collection[Cloud]) -> list[str]:
-    """The environment variables to remove. Those of the ``kept`` clouds are the agent's own login."""
-    return [name for each in _hidden(kept) for name in (*each.pointers, *each.secrets)]
+def list_hidden_variables(kept: Collection[CloudProvider]) -> list[str]:
+    """Return the environment variables to remove.
+
+    Keep those of the ``kept`` clouds, which the agent needs for its own login.
+    """
+    return [name for each in _select_hidden_credentials(kept) for name in (*each.pointers, *each.secrets)]
 
 
-def paths(kept: Collection[Cloud]) -> Iterator[Path]:
-    """The files, folders and sockets to hide, whether they exist or not."""
+def list_hidden_paths(kept: Collection[CloudProvider]) -> Iterator[Path]:
+    """Yield the files, folders and sockets to hide, whether they exist or not."""
     for folder in ("/run", "/var/run", os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"):
-        yield from (Path(folder, name) for name in _IN_RUNTIME_FOLDERS)
-    for each in _hidden(kept):
+        yield from (Path(folder, name) for name in _CONTAINER_RUNTIME_PATHS)
+    for each in _select_hidden_credentials(kept):
         yield from (Path.home() / name for name in each.in_home)
         yield from (config_folder().parent / name for name in each.in_config)
         for value in (os.environ.get(name, "").removeprefix("unix://") for name in each.pointers):
@@ -81,5 +87,8 @@ def paths(kept: Collection[Cloud]) -> Iterator[Path]:
             yield from (path for path in named if not Path.home().is_relative_to(path))
 
 
-def _hidden(kept: Collection[Cloud]) -> list[_Credentials]:
-    return [_OTHERS, *(credentials for cloud, credentials in _CLOUDS.items() if cloud not in kept)]
+def _select_hidden_credentials(kept: Collection[CloudProvider]) -> list[_CredentialLocations]:
+    return [
+        _OTHER_SERVICE_CREDENTIALS,
+        *(credentials for cloud, credentials in _CREDENTIALS_BY_CLOUD.items() if cloud not in kept),
+    ]

@@ -22,111 +22,121 @@ from cluster.agents.git.command import MERGER_NAME
 from cluster.agents.home import Home
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
 from cluster.agents.names import try_lock
-from cluster.agents.workspace.folders import delete
-from cluster.agents.workspace.location import choose_root
-from cluster.agents.workspace.records import Record, Records
-from cluster.agents.workspace.resume import Earlier
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.folders import delete_folders
+from cluster.agents.workspace.location import choose_workspace_root
+from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
+from cluster.agents.workspace.resume import EarlierWork
+from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import Clock
 from swoosh.hashing import is_commit
 from swoosh.state import TaskRules
 
-_CHECKS = "_checks"
-"""No agent can have this name."""
-_WORKSPACE_NAME = re.compile(r"[a-z]+\.\d+(?:\.scratch)?")
+_CHECKS_FOLDER_NAME = "_checks"
+"""Check workspaces are in this folder. No agent can have its name."""
+_WORKSPACE_NAME_PATTERN = re.compile(r"[a-z]+\.\d+(?:\.scratch)?")
 
 
-class Workspaces:
-    """The workspaces of the repository ``home``. With ``root``, new ones are made in ``root/NAME`` instead."""
+class WorkspaceFactory:
+    """Creates and finds the workspaces of the repository ``home``.
+
+    With ``root``, new ones are created in ``root/NAME`` instead.
+    """
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode, *, root: Path | None = None) -> None:
         self.home, self.clock, self.sandbox, self._root = home, clock, sandbox, root
-        self.records = Records(home)
+        self.records = WorkspaceRecordStore(home)
         self._made: dict[Path, GitWorkspace] = {}
 
     @cached_property
     def root(self) -> Path:
-        """The folder below which new workspaces are made.
+        """Return the folder below which new workspaces are created.
 
         Raises:
-            RepositoryError: there is none that can be written.
+            RepositoryError: no such folder can be written.
         """
-        return self._root.resolve() if self._root else choose_root(self.home)
+        return self._root.resolve() if self._root else choose_workspace_root(self.home)
 
     async def open_attempt(
-        self, agent: AgentIdentity, task: str, number: int, base: str, earlier: Earlier | None, rules: TaskRules
+        self, agent: AgentIdentity, task: str, number: int, base: str, earlier: EarlierWork | None, rules: TaskRules
     ) -> GitWorkspace:
-        """A workspace in which an agent works on a task."""
-        async with self._new(agent, task, number, base) as workspace:
+        """Create a workspace in which an agent works on a task."""
+        async with self._allocate_workspace(agent, task, number, base) as workspace:
             await workspace.create(earlier)
             await workspace.start_attempt(task, earlier, rules)
         return workspace
 
     async def open_review(self, agent: AgentIdentity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
-        """A workspace in which an agent reviews a commit. It is never saved."""
-        async with self._new(agent, f"review-{task}", 1, commit) as workspace:
+        """Create a workspace in which an agent reviews a commit. It is never saved."""
+        async with self._allocate_workspace(agent, f"review-{task}", 1, commit) as workspace:
             await workspace.create()
             await workspace.prepare(rules)
         return workspace
 
     async def open_clean(self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True) -> GitWorkspace:
-        """A workspace without a key, for a check or the gate. It is never saved.
+        """Create a workspace without a key, for a check or the gate. It is never saved.
 
         Raises:
             SetupFailed: the setup command failed.
         """
         await self.remove_abandoned()
-        async with self._new(None, purpose, 1, commit) as workspace:
+        async with self._allocate_workspace(None, purpose, 1, commit) as workspace:
             await workspace.create()
             if setup:
                 await workspace.run_setup(rules)
         return workspace
 
-    async def existing(self, record: Record) -> GitWorkspace:
-        """The workspace of a record, which may be that of another process."""
+    async def open_existing(self, record: WorkspaceRecord) -> GitWorkspace:
+        """Return the workspace that a record describes. It may belong to another process."""
         made = self._made.get(record.folder)
         if made and made.record == record:
             return made
-        return GitWorkspace(self.home, self.clock, await self._source(), record)
+        return GitWorkspace(self.home, self.clock, await self._read_source_repository(), record)
 
     async def remove_abandoned(self) -> list[str]:
-        """Delete the workspaces without an agent whose process has ended. Returns why some could not be deleted."""
+        """Delete the workspaces that have no agent and whose process has ended. Return why any could not be deleted."""
         left = []
         for record in self.records:
-            if record.agent is None and (lock := try_lock(self.records.lock_file(record.folder))) is not None:
+            if record.agent is None and (lock := try_lock(self.records.lock_file_path(record.folder))) is not None:
                 try:
-                    await (await self.existing(record)).remove()
+                    await (await self.open_existing(record)).remove()
                 except RepositoryError as error:
                     left.append(str(error))
                 finally:
                     os.close(lock)
         return left
 
-    async def remove_strays(self) -> None:
+    async def remove_stray_files(self) -> None:
         """Delete what checks without a sandbox have written beside their workspaces, such as ``../node_modules``.
 
         Many tools look for settings and packages in the folders above, so the next check would find it.
         """
-        if strays := [each for each in (self.root / _CHECKS).glob("*") if not _WORKSPACE_NAME.fullmatch(each.name)]:
-            await delete(*strays)
+        if strays := [
+            each
+            for each in (self.root / _CHECKS_FOLDER_NAME).glob("*")
+            if not _WORKSPACE_NAME_PATTERN.fullmatch(each.name)
+        ]:
+            await delete_folders(*strays)
 
     @asynccontextmanager
-    async def _new(
+    async def _allocate_workspace(
         self, agent: AgentIdentity | None, name: str, first: int, commit: str
     ) -> AsyncIterator[GitWorkspace]:
-        """A workspace that the block has to make. If the block fails or is cancelled, nothing is left of it."""
-        source = await self._source()
+        """Allocate a workspace, and yield it for the block to create.
+
+        If the block fails or is cancelled, remove it completely.
+        """
+        source = await self._read_source_repository()
         if agent is None:  # what is checked must be what every clone gets
-            source = source.without_replacements()
+            source = source.without_replace_refs()
         if not is_commit(commit):
             commit = await source.git("rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}")
         try:
-            folder, lock = self._free_folder(agent, name, first)
+            folder, lock = self._find_free_folder(agent, name, first)
         except OSError as error:
             raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
         owner, author = (agent.name, agent.public_name) if agent else (None, MERGER_NAME)
-        record = Record(str(folder), str(self.home.git_folder), commit, self.sandbox, owner, author)
+        record = WorkspaceRecord(str(folder), str(self.home.git_folder), commit, self.sandbox, owner, author)
         workspace = self._made[folder] = GitWorkspace(self.home, self.clock, source, record, agent)
         workspace.held.callback(self._made.pop, folder, None)
         if lock is not None:
@@ -137,22 +147,25 @@ class Workspaces:
             await workspace.discard()
             raise
 
-    def _free_folder(self, agent: AgentIdentity | None, name: str, first: int) -> tuple[Path, int | None]:
-        """The first unused ``NAME.N``, and its lock if no agent's name reserves it. Unsaved work may occupy some."""
+    def _find_free_folder(self, agent: AgentIdentity | None, name: str, first: int) -> tuple[Path, int | None]:
+        """Return the first unused folder ``NAME.N``, and its lock if no agent's name reserves it.
+
+        Unsaved work may occupy some folders.
+        """
         if self._root:
             self.root.mkdir(parents=True, exist_ok=True)
             (self.root / ".gitignore").write_text("*\n")
-        parent = self.root / ("" if self._root else "agents") / agent.name if agent else self.root / _CHECKS
+        parent = self.root / ("" if self._root else "agents") / agent.name if agent else self.root / _CHECKS_FOLDER_NAME
         for number in count(first):
             folder = parent / f"{name}.{number}"
-            if os.path.lexists(folder) or os.path.lexists(f"{folder}.scratch") or self.records.has(folder):
+            if os.path.lexists(folder) or os.path.lexists(f"{folder}.scratch") or self.records.has_record(folder):
                 continue
             if agent:
                 return folder, None
             self.home.folder.mkdir(mode=0o700, exist_ok=True)
-            if (lock := try_lock(self.records.lock_file(folder))) is not None:
+            if (lock := try_lock(self.records.lock_file_path(folder))) is not None:
                 return folder, lock
         raise AssertionError
 
-    async def _source(self) -> Source:
-        return await Source.read(self.home.top, self.home.git_folder)
+    async def _read_source_repository(self) -> SourceRepository:
+        return await SourceRepository.read(self.home.top, self.home.git_folder)

@@ -12,7 +12,7 @@ from cluster.runtime import system
 from cluster.runtime.children import ChildProcess, ProcessGroup, StopMethod
 
 
-def copy_into(folder: Path, name: str, checkout: Path) -> bool:
+def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
     """Copy the file or link ``checkout/name`` to ``folder/name``, by reflink if possible.
 
     Returns False if something is there already, or if a link in the workspace would lead the copy elsewhere.
@@ -25,15 +25,18 @@ def copy_into(folder: Path, name: str, checkout: Path) -> bool:
     except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
         return False
     if origin.is_symlink():
-        target.symlink_to(_link_target(origin, folder, checkout))
+        target.symlink_to(_choose_link_target(origin, folder, checkout))
         return True
     system.copy_file(origin, target)
     shutil.copystat(origin, target)
     return True
 
 
-def _link_target(link: Path, folder: Path, checkout: Path) -> Path:
-    """Where the copy of a link leads. One to the project's own files, as `npm link` makes, leads to the workspace's."""
+def _choose_link_target(link: Path, folder: Path, checkout: Path) -> Path:
+    """Return where the copy of a link should point.
+
+    A link to the project's own files, as `npm link` makes, points to the workspace's.
+    """
     place, real = Path(os.path.normpath(link.parent / link.readlink())), Path(os.path.realpath(link))
     if place.is_relative_to(checkout) and not link.readlink().is_absolute():
         return link.readlink()
@@ -43,12 +46,14 @@ def _link_target(link: Path, folder: Path, checkout: Path) -> Path:
 
 
 async def copy_tree(origin: str, target: Path) -> None:
-    """Copy a file or folder as it is, by reflink if possible. Another process does it, as for ``delete``.
+    """Copy a file or folder unchanged, by reflink if possible. Use a child process, as ``delete_folders`` does.
 
     Raises:
-        OSError: not all was copied.
+        OSError: not everything was copied.
     """
-    copied = await ChildProcess((*system.tree_copier(), "--", origin, target), group=ProcessGroup.INHERITED).run()
+    copied = await ChildProcess(
+        (*system.get_copy_tree_command(), "--", origin, target), group=ProcessGroup.INHERITED
+    ).run()
     if copied.returncode:
         raise OSError(f"{origin} cannot be copied to {target}")
 
@@ -57,34 +62,34 @@ def make_accessible(folder: Path, *, files: bool = False) -> None:
     """Give the owner full access to all folders below this one, and with ``files`` read access to all files."""
     if folder.is_symlink():
         return
-    _allow(folder, stat.S_IRWXU)
+    _add_permission_bits(folder, stat.S_IRWXU)
     for place, folders, names in os.walk(folder):
         for name in folders:
-            _allow(Path(place, name), stat.S_IRWXU)
+            _add_permission_bits(Path(place, name), stat.S_IRWXU)
         for name in names if files else ():
-            _allow(Path(place, name), stat.S_IRUSR)
+            _add_permission_bits(Path(place, name), stat.S_IRUSR)
 
 
-def _allow(path: Path, bits: int) -> None:
+def _add_permission_bits(path: Path, bits: int) -> None:
     with suppress(OSError):
         mode = path.lstat().st_mode
         if not stat.S_ISLNK(mode) and mode & bits != bits:
             path.chmod(stat.S_IMODE(mode) | bits)
 
 
-async def delete(*folders: Path) -> None:
-    """Delete folders as far as possible, also read-only parts such as the modules of Go.
+async def delete_folders(*folders: Path) -> None:
+    """Delete folders as far as possible, including read-only parts such as Go's modules.
 
-    Another process does it, because a large folder would keep the event loop from sending heartbeats.
+    Use a child process, because a large folder would keep the event loop from sending heartbeats.
     """
-    if await _remove(folders):
+    if await _run_rm_command(folders):
         return
     for folder in folders:
         make_accessible(folder)
-    await _remove(folders)
+    await _run_rm_command(folders)
 
 
-async def _remove(folders: tuple[Path, ...]) -> bool:
+async def _run_rm_command(folders: tuple[Path, ...]) -> bool:
     # It finishes even if this is cancelled, because the next workspace may get the same folder.
     removed = await ChildProcess(("rm", "-rf", "--", *folders)).run(stop=StopMethod.LET_FINISH)
     return removed.returncode == 0

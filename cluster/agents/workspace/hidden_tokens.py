@@ -8,29 +8,29 @@ from pathlib import Path
 
 from cluster.agents.credentials import CREDENTIALS
 
-_LOGIN_IN_ADDRESS = re.compile(r"(https?://)[^/\s\"]*@")
-_AUTHORIZATION = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
+_URL_LOGIN_PATTERN = re.compile(r"(https?://)[^/\s\"]*@")
+_AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
 
 
-def without_credentials(text: str) -> str:
-    """Git settings without logins in http addresses, authorization headers and known tokens, if a forge is in use."""
+def strip_credentials(text: str) -> str:
+    """Remove logins in HTTP URLs, authorization headers and known tokens from git settings, if a forge is in use."""
     if not CREDENTIALS.is_guarding:
         return text
-    return CREDENTIALS.remove_tokens(_AUTHORIZATION.sub("", _LOGIN_IN_ADDRESS.sub(r"\1", text)))
+    return CREDENTIALS.remove_tokens(_AUTHORIZATION_HEADER_PATTERN.sub("", _URL_LOGIN_PATTERN.sub(r"\1", text)))
 
 
-def cleaned(settings_file: Path) -> str | None:
-    """The text of a file with git settings without its credentials. None if it has none."""
-    text = _text(settings_file)
-    return clean if (clean := without_credentials(text)) != text else None
+def read_without_credentials(settings_file: Path) -> str | None:
+    """Return the text of a git settings file without its credentials, or None if it has none."""
+    text = _read_text_or_empty(settings_file)
+    return clean if (clean := strip_credentials(text)) != text else None
 
 
 def has_token(file: Path) -> bool:
-    """Whether a file contains one of the tokens that this process holds."""
-    return bool(CREDENTIALS.tokens) and CREDENTIALS.contains_token(_text(file))
+    """Return whether a file contains one of the tokens that this process holds."""
+    return bool(CREDENTIALS.tokens) and CREDENTIALS.contains_token(_read_text_or_empty(file))
 
 
-def _text(file: Path) -> str:
+def _read_text_or_empty(file: Path) -> str:
     with suppress(OSError):
         return file.read_text(errors="surrogateescape") if file.is_file() else ""
     return ""

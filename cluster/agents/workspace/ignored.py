@@ -8,39 +8,46 @@ from itertools import islice
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
-from cluster.agents.policy.ecosystems.source_files import is_source, is_tool_output, without_compiled
-from swoosh.text import legible
+from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_source_file, is_tool_output
+from swoosh.text import replace_unprintable
 
-_FILES_MAX = 5_000
-"""An ignored folder with more files holds data or packages."""
-_TOOL_MARKS = frozenset({"pyvenv.cfg", "CACHEDIR.TAG", "CMakeCache.txt"})
+_FOLDER_FILES_MAX = 5_000
+"""An ignored folder with more files than this is assumed to hold data or packages."""
+_GENERATED_FOLDER_MARKERS = frozenset({"pyvenv.cfg", "CACHEDIR.TAG", "CMakeCache.txt"})
 
 
-async def ignored_sources(git: Git) -> tuple[str, ...]:
-    """Their paths, without what builds and package managers have made. A damaged index must not hinder saving."""
+async def list_ignored_sources(git: Git) -> tuple[str, ...]:
+    """Return the paths of ignored source files, without the output of builds and package managers.
+
+    Return none on an error, since a damaged index must not hinder saving.
+    """
     try:
-        return tuple(sorted(map(legible, await _find(git))))
+        return tuple(sorted(map(replace_unprintable, await _find_ignored_sources(git))))
     except (GitError, OSError):
         return ()
 
 
-async def _find(git: Git) -> list[str]:
+async def _find_ignored_sources(git: Git) -> list[str]:
     found = list[str]()
     for entry in await git.read_entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
         if not is_tool_output(entry.rstrip("/")):
-            paths = list(islice(_files_in(git.folder, entry), _FILES_MAX)) if entry.endswith("/") else [entry]
-            if len(paths) < _FILES_MAX:
-                found += (path for path in paths if is_source(path) and not is_tool_output(path))
+            paths = (
+                list(islice(_walk_non_generated_files(git.folder, entry), _FOLDER_FILES_MAX))
+                if entry.endswith("/")
+                else [entry]
+            )
+            if len(paths) < _FOLDER_FILES_MAX:
+                found += (path for path in paths if is_source_file(path) and not is_tool_output(path))
     if not found:
         return []
     others = await git.read_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
-    return without_compiled(found, others)
+    return exclude_compiled_files(found, others)
 
 
-def _files_in(top: Path, start: str) -> Iterator[str]:
+def _walk_non_generated_files(top: Path, start: str) -> Iterator[str]:
     for place, folders, names in os.walk(top / start):
         folder = os.path.relpath(place, top)
-        if is_tool_output(folder) or not _TOOL_MARKS.isdisjoint(names):
+        if is_tool_output(folder) or not _GENERATED_FOLDER_MARKERS.isdisjoint(names):
             folders.clear()
         else:
             yield from (f"{folder}/{name}" for name in names)

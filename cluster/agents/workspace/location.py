@@ -13,27 +13,29 @@ from pathlib import Path
 from cluster.agents.home import Home, user_cache_folder
 from cluster.agents.interfaces import RepositoryError
 
-IN_CHECKOUT = ".swoosh"
-"""The folder in the checkout for agents that can edit files only below the folder in which they were started."""
-TEMPORARY = (Path("/var/tmp"), Path("/tmp"))
-"""The machine's folders for temporary files. The first survives a restart."""
+IN_CHECKOUT_FOLDER_NAME = ".swoosh"
+"""This folder in the checkout holds the workspaces of agents that can edit files only below the folder in which
+they were started.
+"""
+TEMPORARY_FOLDERS = (Path("/var/tmp"), Path("/tmp"))
+"""These are the machine's folders for temporary files. The first survives a restart."""
 
 
-def roots() -> list[Path]:
-    """The folders that may have workspaces of any repository, the preferred one first."""
+def list_workspace_roots() -> list[Path]:
+    """Return the folders that may contain workspaces of any repository, with the preferred one first."""
     named = [user_cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
-    temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY]
+    temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY_FOLDERS]
     return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, user_cache_folder())]
 
 
-def choose_root(home: Home) -> Path:
-    """The folder for this repository's workspaces, in the first root that is suitable. It exists when this returns.
+def choose_workspace_root(home: Home) -> Path:
+    """Create and return the folder for this repository's workspaces, in the first suitable root.
 
     Raises:
         RepositoryError: no root can be written.
     """
-    outside = [root for root in roots() if not root.is_relative_to(home.top.resolve())]
-    for root in sorted(outside, key=_is_hidden):
+    outside = [root for root in list_workspace_roots() if not root.is_relative_to(home.top.resolve())]
+    for root in sorted(outside, key=_has_hidden_component):
         with suppress(OSError):
             root.mkdir(mode=0o700, parents=True, exist_ok=True)
             if root.stat().st_uid == os.geteuid():  # in a shared folder, somebody else may have made it
@@ -44,5 +46,5 @@ def choose_root(home: Home) -> Path:
     raise RepositoryError(f"no workspace can be made in {tried}; set XDG_CACHE_HOME to a folder with free space")
 
 
-def _is_hidden(folder: Path) -> bool:
+def _has_hidden_component(folder: Path) -> bool:
     return any(part.startswith(".") for part in folder.parts)

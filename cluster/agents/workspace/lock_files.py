@@ -15,17 +15,17 @@ from typing import Protocol
 
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.policy.ecosystems.files import MANIFESTS
-from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, locks_of
-from cluster.agents.policy.paths import matches
-from cluster.agents.workspace.private import NO_HOOKS
+from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS
+from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, find_manifest_lock_files
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.workspace.private import NO_HOOKS_OPTIONS
 
-_BYTES_MAX = 64 << 20
-_CONFLICT = re.compile(rb"^<{7} ", re.MULTILINE)
+_LOCK_FILE_BYTES_MAX = 64 << 20
+_CONFLICT_MARKER_PATTERN = re.compile(rb"^<{7} ", re.MULTILINE)
 
 
-class Sandboxed(Protocol):
-    """The part of ``GitWorkspace`` that an update needs. The methods are described there."""
+class SandboxedWorkspace(Protocol):
+    """Defines the part of ``GitWorkspace`` that a lock file update needs. The methods are described there."""
 
     @property
     def base(self) -> str: ...
@@ -39,15 +39,20 @@ class Sandboxed(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class DependencyChanges:
-    """The manifests in which some work changes dependencies, their lock files, and all files that it changes."""
+    """Holds the manifests in which some work changes dependencies, their lock files, and all files that the work
+    changes.
+    """
 
     manifests: list[str]
     locks: list[LockFile]
     changed: list[str]
 
 
-async def dependency_changes(git: Git, before: str, after: str, commands: str = "") -> DependencyChanges:
-    """Compare two trees. ``commands`` are the project's, and decide between two lock files."""
+async def find_dependency_changes(git: Git, before: str, after: str, commands: str = "") -> DependencyChanges:
+    """Find the dependency changes between two trees.
+
+    ``commands`` are the project's commands, which decide between two lock files.
+    """
 
     async def text(tree: str, path: str) -> str:
         blob = await git.resolve(f"{tree}:{path}")
@@ -57,16 +62,17 @@ async def dependency_changes(git: Git, before: str, after: str, commands: str = 
     manifests = [
         path
         for path in changed
-        if matches(MANIFESTS, path) and changes_dependencies(path, await text(before, path), await text(after, path))
+        if matches_path_patterns(MANIFEST_FILE_PATTERNS, path)
+        and changes_dependencies(path, await text(before, path), await text(after, path))
     ]
     paths = set(await git.read_entries("ls-tree", "-r", "-z", "--name-only", after)) if manifests else set[str]()
-    return DependencyChanges(manifests, locks_of(manifests, paths, commands), changed)
+    return DependencyChanges(manifests, find_manifest_lock_files(manifests, paths, commands), changed)
 
 
-async def update_lock_files(workspace: Sandboxed, changes: DependencyChanges, commands: str) -> list[str]:
-    """Make the lock files fit an agent's manifests. Returns those that were changed.
+async def update_lock_files(workspace: SandboxedWorkspace, changes: DependencyChanges, commands: str) -> list[str]:
+    """Update the lock files to match an agent's manifests. Return those that were changed.
 
-    A failure is left to the check if the agent has written the lock file itself, or the project's ``commands`` do not
+    Leave a failure to the check if the agent has written the lock file itself, or if the project's ``commands`` do not
     use that tool.
 
     Raises:
@@ -76,23 +82,23 @@ async def update_lock_files(workspace: Sandboxed, changes: DependencyChanges, co
     for lock in changes.locks:
         if shutil.which(lock.ecosystem.program) is None:
             continue
-        old = workspace.read(lock.path, _BYTES_MAX) or b""
-        if has_conflict := bool(_CONFLICT.search(old)):
-            await workspace.git(*NO_HOOKS, "--literal-pathspecs", "checkout", workspace.base, "--", lock.path)
+        old = workspace.read(lock.path, _LOCK_FILE_BYTES_MAX) or b""
+        if has_conflict := bool(_CONFLICT_MARKER_PATTERN.search(old)):
+            await workspace.git(*NO_HOOKS_OPTIONS, "--literal-pathspecs", "checkout", workspace.base, "--", lock.path)
         try:
             await update_lock_file(workspace, lock)
         except SetupFailed:
             if lock.ecosystem.is_used_by(commands) and (has_conflict or lock.path not in changes.changed):
                 raise
-        if workspace.read(lock.path, _BYTES_MAX) != old:
+        if workspace.read(lock.path, _LOCK_FILE_BYTES_MAX) != old:
             updated.append(lock.path)
     return updated
 
 
-async def update_lock_file(workspace: Sandboxed, lock: LockFile) -> None:
-    """Make a lock file fit the manifests as they lie in the workspace. Nothing is staged.
+async def update_lock_file(workspace: SandboxedWorkspace, lock: LockFile) -> None:
+    """Update a lock file to match the manifests in the workspace. Stage nothing.
 
-    The versions in it stay as far as they can. So after a conflict, first give it the content of one side.
+    Its versions are kept as far as possible. So after a conflict, first give it the content of one side.
 
     Raises:
         SetupFailed: the tool is missing, has failed, or took too long.

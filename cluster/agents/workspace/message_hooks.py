@@ -9,26 +9,26 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.git.command import MERGER_NAME
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, installed_hooks
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.gate_hooks import CommitHookRunner, HookRefused, find_installed_hooks
 from swoosh.state import TaskRules
 
 
-async def accepted_messages(
-    workspaces: Workspaces,
+async def choose_accepted_messages(
+    workspaces: WorkspaceFactory,
     rules: TaskRules,
     base: str,
     branch: str,
     identity: Mapping[str, str],
     candidates: Sequence[tuple[str, Sequence[str]]],
 ) -> list[str]:
-    """For each task, the first of its messages that the hooks accept, as they leave it.
+    """Return, for each task, the first of its commit messages that the hooks accept, as they leave it.
 
     Raises:
-        HookRefused: they accept none for a task.
+        HookRefused: they accept no message for a task.
         RepositoryError: their workspace cannot be set up.
     """
-    installed = await installed_hooks(workspaces.home, base)
+    installed = await find_installed_hooks(workspaces.home, base)
     if set(installed.names) <= {"pre-commit"}:
         return [messages[0] for _, messages in candidates]
     workspace = await workspaces.open_clean("take", base, rules)
@@ -37,17 +37,17 @@ async def accepted_messages(
         await workspace.git("symbolic-ref", "HEAD", f"refs/heads/{branch}")
         for key in ("name", "email"):
             await workspace.git("config", f"user.{key}", identity[f"GIT_COMMITTER_{key.upper()}"])
-        hooks = Hooks(workspace, workspaces.clock, installed, MERGER_NAME, rules, identity)
-        return [await _first_accepted(hooks, *each) for each in candidates]
+        hooks = CommitHookRunner(workspace, workspaces.clock, installed, MERGER_NAME, rules, identity)
+        return [await _find_accepted_message(hooks, *each) for each in candidates]
     finally:
         await workspace.discard()
 
 
-async def _first_accepted(hooks: Hooks, task: str, messages: Sequence[str]) -> str:
+async def _find_accepted_message(hooks: CommitHookRunner, task: str, messages: Sequence[str]) -> str:
     refusals = []
     for message in messages:
         try:
-            return await hooks.ask_about_message(message)
+            return await hooks.run_message_hooks(message)
         except HookRefused as refusal:
             refusals.append(refusal)
             if refusal.timed_out:

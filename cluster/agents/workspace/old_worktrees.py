@@ -9,49 +9,49 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import Git, GitError, author_variables, git
 from cluster.agents.home import Home
-from cluster.agents.workspace.folders import delete
-from cluster.agents.workspace.location import IN_CHECKOUT
-from cluster.agents.workspace.records import Records
-from cluster.agents.workspace.snapshot import commit_snapshot, files_as_tree
+from cluster.agents.workspace.folders import delete_folders
+from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME
+from cluster.agents.workspace.records import WorkspaceRecordStore
+from cluster.agents.workspace.snapshot import commit_snapshot, write_working_tree
 from cluster.agents.workspace.strays import read_reflog
 
-_BEGUN = "refs/worktree/begun"
-"""The commit on which the agent began. The worktree of a review does not have this ref."""
+_START_COMMIT_REF = "refs/worktree/begun"
+"""This ref points to the commit on which the agent began. The worktree of a review does not have it."""
 
 
 @dataclass(frozen=True, slots=True)
 class OldWorktree:
-    """The worktree in ``folder``, which is named ``AGENT/TASK.N``."""
+    """Represents a worktree that an old version has left in ``folder``, which is named ``AGENT/TASK.N``."""
 
     home: Home
     folder: Path
 
     @property
     def agent(self) -> str:
-        """Whose it was."""
+        """Return the name of the agent that owned the worktree."""
         return self.folder.parent.name
 
     @property
     def task(self) -> str:
-        """The task that was worked on."""
+        """Return the id of the task that was worked on."""
         return self.folder.name.rpartition(".")[0]
 
-    async def work(self) -> list[str]:
-        """Commits with all that the agent did. They are in the user's repository, but on no ref yet.
+    async def collect_work_commits(self) -> list[str]:
+        """Return commits that contain everything the agent did. They are in the user's repository, but on no ref yet.
 
         Raises:
-            GitError, OSError: it cannot be read, or has work that no commit of this repository can keep.
+            GitError, OSError: the worktree cannot be read, or has work that no commit of this repository can keep.
         """
         inside = Git(self.folder, variables=author_variables(self.agent))
-        head, begun = await inside("rev-parse", "HEAD"), await inside.resolve(_BEGUN)
+        head, begun = await inside("rev-parse", "HEAD"), await inside.resolve(_START_COMMIT_REF)
         if begun is None:
             return []
-        if await inside("submodule", "--quiet", "foreach", "--recursive", _SUBMODULE_WORK):
+        if await inside("submodule", "--quiet", "foreach", "--recursive", _FIND_SUBMODULE_WORK_COMMAND):
             raise GitError(
                 "it has work in a submodule; take what you need, and delete it with `git worktree remove -f`"
             )
         with TemporaryDirectory() as scratch:
-            tree = await files_as_tree(inside, Path(scratch), begun)
+            tree = await write_working_tree(inside, Path(scratch), begun)
         if tree != await inside("rev-parse", "HEAD^{tree}"):
             parents = [head, *filter(None, [await inside.resolve("MERGE_HEAD")])]
             head = await commit_snapshot(inside, self.task, tree, parents, int((self.folder / ".git").stat().st_mtime))
@@ -61,21 +61,24 @@ class OldWorktree:
         ]
 
     async def remove(self) -> None:
-        """Delete the folder, and what git knows of it.
+        """Delete the folder, and git's record of the worktree.
 
         Raises:
-            GitError: part of it is left.
+            GitError: part of it could not be deleted.
         """
-        await delete(self.folder)
+        await delete_folders(self.folder)
         await git(self.home.git_folder, "worktree", "remove", "--force", "--force", str(self.folder))
 
 
-_SUBMODULE_WORK = "git status --porcelain; git rev-list --max-count=1 HEAD --not --remotes --tags"
+_FIND_SUBMODULE_WORK_COMMAND = "git status --porcelain; git rev-list --max-count=1 HEAD --not --remotes --tags"
 
 
-def old_worktrees(home: Home) -> Iterator[OldWorktree]:
-    """All of them. A worktree has a file ``.git``, and a workspace a folder."""
-    for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT):
+def find_old_worktrees(home: Home) -> Iterator[OldWorktree]:
+    """Yield all worktrees that old versions have left.
+
+    In a worktree ``.git`` is a file, while in a workspace it is a folder.
+    """
+    for root in (home.cache_folder / "agents", home.top / IN_CHECKOUT_FOLDER_NAME):
         for link in sorted(root.glob("*/*/.git")):
-            if link.is_file() and not Records(home).has(link.parent.resolve()):
+            if link.is_file() and not WorkspaceRecordStore(home).has_record(link.parent.resolve()):
                 yield OldWorktree(home, link.parent)

@@ -22,35 +22,35 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.names import try_lock
-from cluster.agents.workspace.folders import copy_tree, delete
+from cluster.agents.workspace.folders import copy_tree, delete_folders
 from cluster.runtime.clock import Clock
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 
-FOLDER = "_prepared"
-"""No agent can have this name."""
-RESULTS_MAX = 6
-"""How many results are kept for one repository. Those that were used longest ago go first."""
+SETUP_CACHE_FOLDER_NAME = "_prepared"
+"""Cached setup results are in this folder. No agent can have its name."""
+CACHED_RESULTS_MAX = 6
+"""This many results are kept for one repository. The least recently used are deleted first."""
 _FILES, _ABOUT = "files", "about.json"
-_LOOK_SECONDS = 0.1
-_TEXT_BYTES = 8_000
-"""A file without a zero byte among so many is text, as for git."""
-_ROOT_CHARS = 6
+_LOCK_POLL_SECONDS = 0.1
+_BINARY_CHECK_BYTES = 8_000
+"""As in git, a file counts as text if this many bytes at its start contain no zero byte."""
+_ROOT_SUFFIX_CHARS = 6
 
-Stamps = Mapping[str, tuple[int, int, int]]
-"""{path: (mode, size, time of the last change)}. Only a regular file has the last two."""
+FileStatsByPath = Mapping[str, tuple[int, int, int]]
+"""Maps each path to its mode, size and modification time. Only a regular file has the last two."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Kept:
-    """A result that can be copied.
+class _CachedSetupResult:
+    """Describes a setup result that can be copied.
 
     Attributes:
-        entries: the files and folders that the setup has made, without what is in them.
+        entries: the files and folders that the setup has created, without their contents.
         replaced: the inputs that it has rewritten, such as an outdated lock file.
-        place: how the path of its workspace ends.
+        place: the end of its workspace's path.
         naming: the text files and links that contain ``place``.
-        outside: what its links lead to outside of the workspace, such as an interpreter.
-        digest: that of the stamps of all its files.
+        outside: the targets of its links outside the workspace, such as an interpreter.
+        digest: the digest of the modes, sizes and times of all its files.
     """
 
     entries: tuple[str, ...]
@@ -62,31 +62,37 @@ class _Kept:
 
 
 @dataclass(frozen=True, slots=True)
-class _About:
-    """``kept`` is None for a setup whose result cannot be copied."""
+class _CacheMetadata:
+    """Holds the content of a cache entry's about.json. ``kept`` is None for a setup whose result cannot be copied."""
 
-    kept: _Kept | None
+    kept: _CachedSetupResult | None
 
 
-class Prepared:
-    """The result with this ``key``, for one workspace. All workspaces that use it lie below ``anchor``."""
+class SetupCacheEntry:
+    """Stores and restores the setup result with this ``key`` for one workspace.
+
+    All workspaces that use it lie below ``anchor``.
+    """
 
     def __init__(self, root: Path, key: str, workspace: Path, anchor: Path, clock: Clock) -> None:
-        self._folder, self._workspace, self._clock = root / FOLDER / key, workspace, clock
+        self._folder, self._workspace, self._clock = root / SETUP_CACHE_FOLDER_NAME / key, workspace, clock
         # The end of the path has no character that a script, a URL or JSON would escape.
-        self._place = f"{anchor.name[-_ROOT_CHARS:]}/{workspace.relative_to(anchor)}"
+        self._place = f"{anchor.name[-_ROOT_SUFFIX_CHARS:]}/{workspace.relative_to(anchor)}"
 
     @property
-    def cannot_be_kept(self) -> bool:
-        """Whether an earlier run has shown that."""
-        return self._about() == _About(None)
+    def is_uncacheable(self) -> bool:
+        """Return whether an earlier run has shown that this setup's result cannot be copied."""
+        return self._read_metadata() == _CacheMetadata(None)
 
     @asynccontextmanager
-    async def turn(self, seconds: float) -> AsyncIterator[bool]:
-        """Wait for another run of this setup, but no longer than ``seconds``. Yields whether the wait has ended."""
+    async def acquire_lock(self, seconds: float) -> AsyncIterator[bool]:
+        """Wait up to ``seconds`` for another run of this setup to finish, and hold its lock.
+
+        Yield whether the lock was acquired.
+        """
         deadline = self._clock.monotonic() + seconds
         while (lock := try_lock(self._folder.with_suffix(".lock"))) is None and self._clock.monotonic() < deadline:
-            await self._clock.sleep(_LOOK_SECONDS)
+            await self._clock.sleep(_LOCK_POLL_SECONDS)
         try:
             yield lock is not None
         finally:
@@ -94,50 +100,63 @@ class Prepared:
                 os.close(lock)
 
     async def restore(self) -> bool:
-        """Copy the result into the workspace. False if there is none, or it is damaged or does not fit."""
-        about = self._about()
-        if about is None or (kept := about.kept) is None or not self._fits(kept):
+        """Copy the cached result into the workspace.
+
+        Return False if there is none, or if it is damaged or does not fit.
+        """
+        about = self._read_metadata()
+        if about is None or (kept := about.kept) is None or not self._can_restore(kept):
             return False
         originals = {name: (self._workspace / name).read_bytes() for name in kept.replaced}
         with suppress(OSError):
             os.utime(self._folder)
             await copy_tree(f"{self._folder / _FILES}/.", self._workspace)
-            if _digest(await self._stamps(self._workspace, (*kept.entries, *kept.replaced))) == kept.digest:
+            if (
+                _hash_file_stats(await self._stat_recursively(self._workspace, (*kept.entries, *kept.replaced)))
+                == kept.digest
+            ):
                 for name in kept.naming:
-                    _relocate(self._workspace / name, kept.place, self._place)
+                    _rewrite_workspace_path(self._workspace / name, kept.place, self._place)
                 return True
-        await delete(*(self._workspace / name for name in kept.entries))
+        await delete_folders(*(self._workspace / name for name in kept.entries))
         for name, content in originals.items():
             (self._workspace / name).write_bytes(content)
         return False
 
-    async def stamps(self) -> Stamps:
-        """Those of all files in the workspace, for ``keep``."""
-        return await self._stamps(self._workspace, {*os.listdir(self._workspace)} - {".git"})
+    async def stat_workspace_files(self) -> FileStatsByPath:
+        """Return the mode, size and time of all files in the workspace, for ``store_result``."""
+        return await self._stat_recursively(self._workspace, {*os.listdir(self._workspace)} - {".git"})
 
-    async def keep(self, before: Stamps, inputs: Collection[str], folders: Collection[str]) -> None:
-        """Keep what has been made since ``before``. Call it during a turn. If it fails, the setup only runs again.
+    async def store_result(self, before: FileStatsByPath, inputs: Collection[str], folders: Collection[str]) -> None:
+        """Cache the files that were created since ``before``.
+
+        Call this while holding the lock. If it fails, the setup only runs again.
 
         Without its ``folders``, the setup may have installed somewhere else, so that a copy would lack the packages.
         """
         draft = self._folder.with_suffix(".draft")
         try:
             with suppress(OSError):
-                await delete(draft, self._folder)
+                await delete_folders(draft, self._folder)
                 (draft / _FILES).mkdir(parents=True)
                 is_here = all((self._workspace / name).is_dir() for name in folders)
-                if (kept := await self._copy(before, inputs, draft / _FILES) if is_here else None) is None:
-                    await delete(draft / _FILES)
-                (draft / _ABOUT).write_text(json.dumps(msgspec.to_builtins(_About(kept))))
+                if (kept := await self._copy_setup_output(before, inputs, draft / _FILES) if is_here else None) is None:
+                    await delete_folders(draft / _FILES)
+                (draft / _ABOUT).write_text(json.dumps(msgspec.to_builtins(_CacheMetadata(kept))))
                 draft.rename(self._folder)
-                await self._delete_old()
+                await self._evict_old_results()
         finally:
             if draft.exists():
-                await delete(draft)
+                await delete_folders(draft)
 
-    async def _copy(self, before: Stamps, inputs: Collection[str], copy: Path) -> _Kept | None:
-        """None if the setup has changed a file that the key does not cover, or has made one that cannot be moved."""
-        after = await self.stamps()
+    async def _copy_setup_output(
+        self, before: FileStatsByPath, inputs: Collection[str], copy: Path
+    ) -> _CachedSetupResult | None:
+        """Copy the setup's output into ``copy``, and describe it.
+
+        Return None if the setup changed a file that the key does not cover, or created one that cannot be moved.
+        """
+        after = await self.stat_workspace_files()
         changed = sorted(name for name, stamp in before.items() if after.get(name) != stamp)
         if not all(name in inputs and name in after and stat.S_ISREG(after[name][0]) for name in changed):
             return None
@@ -146,7 +165,7 @@ class Prepared:
         for name in (*entries, *changed):
             (copy / name).parent.mkdir(parents=True, exist_ok=True)
             await copy_tree(str(self._workspace / name), copy / name)
-        stamps, place = await self._stamps(copy, (*entries, *changed)), os.fsencode(self._place)
+        stamps, place = await self._stat_recursively(copy, (*entries, *changed)), os.fsencode(self._place)
         naming, outside = list[str](), set[str]()
         for name, (mode, size, _) in stamps.items():
             if stat.S_ISLNK(mode):
@@ -157,22 +176,22 @@ class Prepared:
             elif size and not name.endswith(".pyc"):  # Python corrects the path in those as it loads them
                 with open(copy / name, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
                     if content.find(place) >= 0:
-                        if b"\0" in content[:_TEXT_BYTES]:
+                        if b"\0" in content[:_BINARY_CHECK_BYTES]:
                             return None
                         naming.append(name)
                 await self._clock.sleep(0)
-        return _Kept(
-            tuple(entries), tuple(changed), self._place, tuple(naming), tuple(sorted(outside)), _digest(stamps)
+        return _CachedSetupResult(
+            tuple(entries), tuple(changed), self._place, tuple(naming), tuple(sorted(outside)), _hash_file_stats(stamps)
         )
 
-    def _about(self) -> _About | None:
+    def _read_metadata(self) -> _CacheMetadata | None:
         try:
-            return msgspec.convert(json.loads((self._folder / _ABOUT).read_bytes()), _About)
+            return msgspec.convert(json.loads((self._folder / _ABOUT).read_bytes()), _CacheMetadata)
         except (OSError, ValueError):
             return None
 
-    def _fits(self, kept: _Kept) -> bool:
-        """Whether nothing is in the way, and no link would lead the copy out of the workspace."""
+    def _can_restore(self, kept: _CachedSetupResult) -> bool:
+        """Return whether nothing is in the way of the copy, and no link would lead it out of the workspace."""
         paths = [self._workspace / name for name in (*kept.entries, *kept.replaced)]
         return (
             all(path.resolve() == path and path.parent.is_dir() for path in paths)
@@ -180,7 +199,7 @@ class Prepared:
             and all(map(os.path.exists, kept.outside))
         )
 
-    async def _stamps(self, top: Path, names: Iterable[str]) -> Stamps:
+    async def _stat_recursively(self, top: Path, names: Iterable[str]) -> FileStatsByPath:
         stamps, waiting = dict[str, tuple[int, int, int]](), list(names)
         while waiting:
             name = waiting.pop()
@@ -193,25 +212,27 @@ class Prepared:
                 await self._clock.sleep(0)
         return stamps
 
-    async def _delete_old(self) -> None:
-        """Also delete what a killed process has left half written."""
+    async def _evict_old_results(self) -> None:
+        """Delete the least recently used results, and those that a killed process has left half written."""
         store = self._folder.parent
         results = sorted((each for each in store.iterdir() if not each.suffix), key=os.path.getmtime, reverse=True)
-        wanted = {each.name for each in results[:RESULTS_MAX]}
+        wanted = {each.name for each in results[:CACHED_RESULTS_MAX]}
         for key in {each.stem for each in store.iterdir()} - wanted:
             if (lock := try_lock(store / f"{key}.lock")) is not None:
                 try:
-                    await delete(*store.glob(f"{key}*"))
+                    await delete_folders(*store.glob(f"{key}*"))
                 finally:
                     os.close(lock)
 
 
-def _digest(stamps: Stamps) -> str:
-    return digest_hex("prepared", ascii(sorted(stamps.items())).encode())
+def _hash_file_stats(stamps: FileStatsByPath) -> str:
+    return compute_hex_digest("prepared", ascii(sorted(stamps.items())).encode())
 
 
-def _relocate(path: Path, old: str, new: str) -> None:
-    """Make a file or link name this workspace, as the scripts of a virtual environment and editable packages must."""
+def _rewrite_workspace_path(path: Path, old: str, new: str) -> None:
+    """Replace the old workspace's path in a file or link, as the scripts of a virtual environment and editable
+    packages require.
+    """
     if path.is_symlink():
         target = os.readlink(path)
         path.unlink()

@@ -17,17 +17,20 @@ from pathlib import Path
 from cluster.agents.git.command import Git
 from cluster.agents.git.settings import Setting, format_config_file
 from cluster.agents.workspace.attributes import hide_false_changes
-from cluster.agents.workspace.hidden_tokens import without_credentials
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.hidden_tokens import strip_credentials
+from cluster.agents.workspace.source import SourceRepository
 
-NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
-"""Put before a git command that must not run hooks."""
-_NOT_COPIED = re.compile(
+NO_HOOKS_OPTIONS = ("-c", f"core.hooksPath={os.devnull}")
+"""Put these options before a git command that must not run hooks."""
+_UNCOPIED_SETTINGS_PATTERN = re.compile(
     r"core\.(?:repositoryformatversion|bare|worktree|sharedrepository)|extensions\.(?!objectformat|partialclone).*"
     r"|include(?:if)?\..*|remote\..*\.mirror"
 )
-"""Settings that describe the other repository's own layout. With ``mirror``, a push would undo newer branches."""
-_FORCED = {
+"""Matches the settings that describe the other repository's own layout.
+
+With ``mirror``, a push would undo newer branches.
+"""
+_FORCED_SETTINGS = {
     "core.repositoryformatversion": "1",
     "core.bare": "false",
     "core.fsmonitor": "false",
@@ -40,13 +43,13 @@ _FORCED = {
     "maintenance.auto": "false",
 }
 _COPIED_FILES = ("info/exclude", "info/attributes", "info/grafts", "shallow")
-_KEY_FOLDERS = ("git-crypt", "crypt")
-"""Where git-crypt and transcrypt keep what their filters need."""
-_URL = re.compile(r"remote\..*\.(?:push)?url")
-_NO_PUSH = "a-workspace-cannot-push-to-your-repository"
+_ENCRYPTION_KEY_FOLDERS = ("git-crypt", "crypt")
+"""git-crypt and transcrypt keep the data for their filters in these folders."""
+_REMOTE_URL_KEY_PATTERN = re.compile(r"remote\..*\.(?:push)?url")
+_BLOCKED_PUSH_URL = "a-workspace-cannot-push-to-your-repository"
 
 
-def create(git_folder: Path, source: Source, commit: str) -> None:
+def create(git_folder: Path, source: SourceRepository, commit: str) -> None:
     """Write the git folder of a private repository whose HEAD is ``commit``. It has no index and no hooks yet.
 
     Raises:
@@ -57,30 +60,34 @@ def create(git_folder: Path, source: Source, commit: str) -> None:
     files = {
         "HEAD": f"{commit}\n",
         "packed-refs": "".join(f"{held} {name}\n" for name, held in source.refs.items()),
-        "objects/info/alternates": "".join(f"{folder}\n" for folder in _lenders(git_folder, source)),
+        "objects/info/alternates": "".join(f"{folder}\n" for folder in _prepare_alternate_folders(git_folder, source)),
         **{name: f"ref: {target}\n" for name, target in source.symbolic_refs.items()},
     }
     for name, text in files.items():
         (git_folder / name).parent.mkdir(parents=True, exist_ok=True)
         (git_folder / name).write_bytes(os.fsencode(text))
-    (git_folder / "config").write_bytes(format_config_file(map(_without_credentials, _settings(git_folder, source))))
+    (git_folder / "config").write_bytes(
+        format_config_file(map(_strip_setting_credentials, _collect_git_settings(git_folder, source)))
+    )
     for name in _COPIED_FILES:
         if (source.git_folder / name).is_file():
             shutil.copyfile(source.git_folder / name, git_folder / name)
-    for name in _KEY_FOLDERS:
+    for name in _ENCRYPTION_KEY_FOLDERS:
         found = [each / name for each in (source.own_git_folder, source.git_folder) if (each / name).is_dir()]
         if found:
             shutil.copytree(found[0], git_folder / name)
 
 
-async def check_out(git: Git, commit: str) -> None:
-    """Make HEAD, index and tracked files those of a commit, on no branch. Local changes are lost, and no hook runs."""
-    await git(*NO_HOOKS, "-c", "checkout.workers=0", "checkout", "--quiet", "--force", "--detach", commit, "--")
+async def check_out_detached(git: Git, commit: str) -> None:
+    """Check out a commit with a detached HEAD. Discard local changes, and run no hook."""
+    await git(*NO_HOOKS_OPTIONS, "-c", "checkout.workers=0", "checkout", "--quiet", "--force", "--detach", commit, "--")
     await hide_false_changes(git)
 
 
-def _lenders(git_folder: Path, source: Source) -> list[Path]:
-    """The object folders to borrow from. Git LFS borrows too, from a folder named ``lfs`` beside each of them."""
+def _prepare_alternate_folders(git_folder: Path, source: SourceRepository) -> list[Path]:
+    """Return the object folders to borrow from. Git LFS borrows too, from a folder named ``lfs`` beside each of
+    them.
+    """
     if source.lfs_folder == source.git_folder / "lfs":
         return [source.git_folder / "objects"]
     empty = git_folder / "borrowed" / "objects"
@@ -89,25 +96,30 @@ def _lenders(git_folder: Path, source: Source) -> list[Path]:
     return [source.git_folder / "objects", empty]
 
 
-def _settings(git_folder: Path, source: Source) -> Iterator[Setting]:
-    """The repository's own settings, and those global ones that depend on its place or branch."""
-    conditional = _conditional_keys(source)
+def _collect_git_settings(git_folder: Path, source: SourceRepository) -> Iterator[Setting]:
+    """Yield the repository's own settings, and those global ones that depend on its location or branch."""
+    conditional = _find_conditional_keys(source)
     for setting in source.settings:
         is_needed = setting.scope in ("local", "worktree") or setting.key in conditional
-        if is_needed and setting.key not in _FORCED and not _NOT_COPIED.fullmatch(setting.key):
-            yield from _remote_address(setting, source) if _URL.fullmatch(setting.key) else [setting]
-    yield from (Setting(key, value) for key, value in _FORCED.items())
-    if source.value("core.hookspath") is not None:
-        yield Setting("core.hookspath", str(hooks_in_checkout(source) or git_folder / "hooks"))
+        if is_needed and setting.key not in _FORCED_SETTINGS and not _UNCOPIED_SETTINGS_PATTERN.fullmatch(setting.key):
+            yield from (
+                _rewrite_remote_url(setting, source) if _REMOTE_URL_KEY_PATTERN.fullmatch(setting.key) else [setting]
+            )
+    yield from (Setting(key, value) for key, value in _FORCED_SETTINGS.items())
+    if source.get_setting("core.hookspath") is not None:
+        yield Setting("core.hookspath", str(find_hooks_in_checkout(source) or git_folder / "hooks"))
 
 
-def _without_credentials(setting: Setting) -> Setting:
-    value = setting.value and without_credentials(setting.value)
-    return replace(setting, key=without_credentials(setting.key), value=value)
+def _strip_setting_credentials(setting: Setting) -> Setting:
+    value = setting.value and strip_credentials(setting.value)
+    return replace(setting, key=strip_credentials(setting.key), value=value)
 
 
-def _conditional_keys(source: Source) -> set[str]:
-    """The keys that are set in files which ``includeIf`` has included. In a workspace the condition may not hold."""
+def _find_conditional_keys(source: SourceRepository) -> set[str]:
+    """Return the keys that are set in files which ``includeIf`` has included.
+
+    In a workspace the condition may not hold.
+    """
     files = set[Path | None]()
     for before, setting in pairwise(source.settings):
         is_include = before.key.startswith("includeif.") or (before.key == "include.path" and before.file in files)
@@ -116,28 +128,31 @@ def _conditional_keys(source: Source) -> set[str]:
     return {setting.key for setting in source.settings if setting.file in files}
 
 
-def _remote_address(setting: Setting, source: Source) -> list[Setting]:
-    """The setting with an absolute path if the remote is a folder. If that is the repository itself, pushes fail."""
+def _rewrite_remote_url(setting: Setting, source: SourceRepository) -> list[Setting]:
+    """Make the remote's URL absolute if it is a folder.
+
+    If that folder is the repository itself, add a setting that makes pushes fail.
+    """
     address = (setting.value or "").removeprefix("file://")
     if ":" in address.partition("/")[0]:
         return [setting]
-    place = source.path(address)
+    place = source.resolve_setting_path(address)
     absolute = setting if (setting.value or "").startswith("file://") else replace(setting, value=str(place))
-    if place.resolve() not in (source.git_folder, *source.checkouts()):
+    if place.resolve() not in (source.git_folder, *source.list_checkouts()):
         return [absolute if place.exists() else setting]  # else it may be a name for `insteadOf`
-    blocked = Setting(f"{setting.key.rpartition('.')[0]}.pushurl", _NO_PUSH)
+    blocked = Setting(f"{setting.key.rpartition('.')[0]}.pushurl", _BLOCKED_PUSH_URL)
     return [blocked] if setting.key == blocked.key else [absolute, blocked]
 
 
-def hooks_folder(source: Source) -> Path:
-    """The folder whose hooks git runs in the source."""
-    named = source.value("core.hookspath")
-    return source.git_folder / "hooks" if named is None else source.path(named or os.devnull)
+def find_hooks_folder(source: SourceRepository) -> Path:
+    """Return the folder whose hooks git runs in the source repository."""
+    named = source.get_setting("core.hookspath")
+    return source.git_folder / "hooks" if named is None else source.resolve_setting_path(named or os.devnull)
 
 
-def hooks_in_checkout(source: Source) -> Path | None:
-    """The relative path of the hooks if they are among the project's files, as husky's are."""
-    folder = hooks_folder(source)
+def find_hooks_in_checkout(source: SourceRepository) -> Path | None:
+    """Return the relative path of the hooks if they are among the project's files, as husky's are."""
+    folder = find_hooks_folder(source)
     if not folder.is_relative_to(source.top) or (source.has_checkout and folder.is_relative_to(source.git_folder)):
         return None
     return None if folder == source.git_folder / "hooks" else folder.relative_to(source.top)

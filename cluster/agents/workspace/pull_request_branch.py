@@ -1,7 +1,7 @@
-"""The branch of a task's pull request, as the attempts that rework it see it.
+"""Reads and extends the branch of a task's pull request, for the attempts that rework it.
 
-Only delivered work and the commits of people are on that branch; pull_requests/policy/delivery.py describes it. Once
-people have pushed there, attempts begin with their commits, and each submission contains them.
+Only delivered work and people's commits are on that branch; pull_requests/policy/delivery.py describes it. Once people
+have pushed there, attempts begin with their commits, and each submission contains them.
 """
 
 from __future__ import annotations
@@ -11,40 +11,47 @@ from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, GitError, author_variables
 from cluster.agents.git.merge import PLAIN_MERGE_OPTIONS
 from cluster.agents.git.plain_merge import create_plain_merge
-from cluster.agents.policy.commits.delivery_trailer import Trailer, trailer_in
+from cluster.agents.policy.commits.delivery_trailer import DeliveryTrailer, parse_delivery_trailer
 
 
-async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
-    """Whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
-    delivered = await _delivered(branches, tip, base)
+async def has_human_commits(branches: Branches, tip: str, base: str) -> bool:
+    """Return whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
+    delivered = await _find_delivered_commits(branches, tip, base)
     rows = await branches.git("rev-list", "--no-commit-header", "--format=%H %ce", tip, f"^{base}", "--")
     return any(not row.endswith(AGENT_EMAIL_SUFFIX) and row.split()[0] not in delivered for row in rows.splitlines())
 
 
-async def last_dependency(branches: Branches, task: str, tip: str, base: str) -> str | None:
-    """The commit after which a task's own commits begin on its branch. None if no work of other tasks is below them."""
+async def find_last_dependency_commit(branches: Branches, task: str, tip: str, base: str) -> str | None:
+    """Return the commit after which a task's own commits begin on its branch, or None if no work of other tasks is
+    below them.
+    """
     found = None
-    for commit, trailer in reversed((await _delivered(branches, tip, base)).items()):
+    for commit, trailer in reversed((await _find_delivered_commits(branches, tip, base)).items()):
         if trailer.name.task == task:
             break
         found = commit
     return found
 
 
-async def _delivered(branches: Branches, tip: str, base: str) -> dict[str, Trailer]:
-    """The commits that are still as a delivery has made them, newest first."""
+async def _find_delivered_commits(branches: Branches, tip: str, base: str) -> dict[str, DeliveryTrailer]:
+    """Return the commits that are unchanged since a delivery made them, newest first, with their trailers."""
     words = ("rev-list", "--topo-order", "--min-parents=1", "--max-parents=1", "--no-commit-header", "--encoding=UTF-8")
     records = await branches.git.read_entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
     rows = (each.removeprefix("\n").partition("\n") for each in records)
-    claimed = [(names.split(), trailer) for names, _, message in rows if (trailer := trailer_in(message))]
+    claimed = [(names.split(), trailer) for names, _, message in rows if (trailer := parse_delivery_trailer(message))]
     changes = await compute_fingerprints(branches.git, [(parent, commit) for (parent, commit), _ in claimed])
-    return {names[1]: each for (names, each), change in zip(claimed, changes, strict=True) if each.fits(change.id)}
+    return {
+        names[1]: each
+        for (names, each), change in zip(claimed, changes, strict=True)
+        if each.matches_change_id(change.id)
+    }
 
 
-async def combined(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
-    """A commit with the ``work`` that agents, and the commits that people, have added to the commit ``delivered``.
+async def merge_with_pushed_commits(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
+    """Create a commit that merges the agents' ``work`` with the commits that people have added to the commit
+    ``delivered``.
 
-    Conflicts are marked in its files. None if git cannot make it without a checkout, as before version 2.38.
+    Conflicts are marked in its files. Return None if git cannot merge without a checkout, as before version 2.38.
     """
     if await branches.contains(work, pushed):
         return work
@@ -60,8 +67,10 @@ async def combined(branches: Branches, work: str, pushed: str, delivered: str) -
     return await git("commit-tree", tree, "-p", work, "-p", pushed, "-m", "Earlier work, and commits of people")
 
 
-async def stacked(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
-    """An ordinary commit on top of ``pushed``, with the files and message of a submission that was made on ``base``."""
+async def commit_on_top_of_pushed(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
+    """Create an ordinary commit on top of ``pushed``, with the files and message of a submission that was made on
+    ``base``.
+    """
     if await branches.contains(submission, pushed):
         return submission
     fork = await branches.merge_base(base, submission)
@@ -72,11 +81,11 @@ async def stacked(branches: Branches, submission: str, pushed: str, base: str, a
     )
 
 
-async def unpushed(branches: Branches, work: str, branch: str, pushed: list[str]) -> list[str]:
-    """The newest commits of ``work`` that the user's local ``branch`` has, and none of ``pushed``.
+async def find_unpushed_user_commits(branches: Branches, work: str, branch: str, pushed: list[str]) -> list[str]:
+    """Return the newest commits of ``work`` that are on the user's local ``branch``, but in none of ``pushed``.
 
-    The first of those is the remote's branch. Work of agents that the user has merged locally does not count.
+    The first of ``pushed`` is the remote's branch. Agents' work that the user has merged locally does not count.
     """
     local = await Branches(branches.repository).tip(branch)
     shared = await branches.find_merge_bases_outside(work, [local], pushed) if local else []
-    return [each for each in shared if await has_peoples_commits(branches, each, pushed[0])]
+    return [each for each in shared if await has_human_commits(branches, each, pushed[0])]

@@ -14,29 +14,44 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-STARTUP = Path(__file__).with_name("python_startup")
-_HOOKS = ("__editable__*_finder.py", "_editable_impl_*.py", "__editables_*.py")
-"""The import hooks that setuptools, hatch and pdm write where a plain folder on the search path will not do."""
-_MAPPED = re.compile(r"""['"](/[^'"]+?)(?:/__init__\.py)?['"]""")
-"""The path of a package or module in such a hook."""
-_USUAL_NAMES = (".venv", "venv", "env")
+PYTHON_STARTUP_FOLDER = Path(__file__).with_name("python_startup")
+_EDITABLE_HOOK_GLOBS = ("__editable__*_finder.py", "_editable_impl_*.py", "__editables_*.py")
+"""Matches the import hooks that setuptools, hatch and pdm write where a plain folder on the search path is not
+enough.
+"""
+_MAPPED_PATH_PATTERN = re.compile(r"""['"](/[^'"]+?)(?:/__init__\.py)?['"]""")
+"""Matches the path of a package or module in an editable installation's import hook."""
+_USUAL_VENV_NAMES = (".venv", "venv", "env")
 
 
-def python_path(checkout: Path, workspace: Path) -> dict[str, str]:
-    """The variables for Python in a workspace; none if it imports nothing from the checkout."""
-    given = [each for each in os.environ.get("PYTHONPATH", "").split(os.pathsep) if each and each != str(STARTUP)]
-    installed = [folder for each in _environments(checkout, workspace) for folder in _editable_folders(each)]
+def build_python_path_variables(checkout: Path, workspace: Path) -> dict[str, str]:
+    """Return the environment variables for Python in a workspace. Return none if it imports nothing from the
+    checkout.
+    """
+    given = [
+        each
+        for each in os.environ.get("PYTHONPATH", "").split(os.pathsep)
+        if each and each != str(PYTHON_STARTUP_FOLDER)
+    ]
+    installed = [
+        folder for each in _list_python_environments(checkout, workspace) for folder in _list_editable_folders(each)
+    ]
     real = (Path(os.path.realpath(each)) for each in (*given, *installed) if os.path.isabs(each))
     copies = [workspace / folder.relative_to(checkout) for folder in real if folder.is_relative_to(checkout)]
     if not copies:
         return {}
-    folders = dict.fromkeys([str(STARTUP), *(str(each) for each in copies if os.path.isdir(each)), *given])
+    folders = dict.fromkeys(
+        [str(PYTHON_STARTUP_FOLDER), *(str(each) for each in copies if os.path.isdir(each)), *given]
+    )
     return {"PYTHONPATH": os.pathsep.join(folders), "SWOOSH_CHECKOUT": str(checkout)}
 
 
-def _environments(checkout: Path, workspace: Path) -> list[Path]:
-    """The environments that a command may use. ``.worktreeinclude`` may have copied the user's to the workspace."""
-    found = [top / name for top in (workspace, checkout) for name in _USUAL_NAMES]
+def _list_python_environments(checkout: Path, workspace: Path) -> list[Path]:
+    """Return the Python environments that a command may use.
+
+    ``.worktreeinclude`` may have copied the user's to the workspace.
+    """
+    found = [top / name for top in (workspace, checkout) for name in _USUAL_VENV_NAMES]
     found += [Path(python).parent.parent for name in ("python3", "python") if (python := shutil.which(name))]
     found += [Path(os.environ[name]) for name in ("VIRTUAL_ENV", "CONDA_PREFIX") if os.environ.get(name)]
     pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv")
@@ -45,17 +60,22 @@ def _environments(checkout: Path, workspace: Path) -> list[Path]:
     return list(dict.fromkeys([*found, Path.home() / ".local"]))
 
 
-def _editable_folders(environment: Path) -> Iterator[str]:
-    """The folders from which a Python environment imports its editable installations, among other lines of text."""
+def _list_editable_folders(environment: Path) -> Iterator[str]:
+    """Yield the folders from which a Python environment imports its editable installations.
+
+    Other lines of text may be mixed in.
+    """
     for packages in environment.glob("lib/python*/site-packages"):
         for file in sorted(packages.glob("*.pth")):
-            yield from _text(file).splitlines()
-        for file in sorted(each for pattern in _HOOKS for each in packages.glob(pattern)):
-            lines = (line for line in _text(file).splitlines() if line.startswith(("MAPPING", "F.map_module")))
-            yield from (os.path.dirname(path) for line in lines for path in _MAPPED.findall(line))
+            yield from _read_text_or_empty(file).splitlines()
+        for file in sorted(each for pattern in _EDITABLE_HOOK_GLOBS for each in packages.glob(pattern)):
+            lines = (
+                line for line in _read_text_or_empty(file).splitlines() if line.startswith(("MAPPING", "F.map_module"))
+            )
+            yield from (os.path.dirname(path) for line in lines for path in _MAPPED_PATH_PATTERN.findall(line))
 
 
-def _text(file: Path) -> str:
+def _read_text_or_empty(file: Path) -> str:
     with suppress(OSError):
         return os.fsdecode(file.read_bytes())
     return ""

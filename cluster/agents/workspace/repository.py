@@ -1,4 +1,4 @@
-"""The user's repository as the drivers see it: ``Repository``, implemented with real git."""
+"""Implements ``Repository``, the drivers' interface to the user's repository, with real git."""
 
 from __future__ import annotations
 
@@ -27,22 +27,22 @@ from cluster.agents.interfaces import (
     SubmissionDiff,
 )
 from cluster.agents.names import try_lock_name
-from cluster.agents.policy.merging.target import lacks_merge, start_branches
-from cluster.agents.policy.submissions.pushes import ALL_PATHS, Scan
-from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.policy.merging.target import format_missing_merge_question, list_start_branches
+from cluster.agents.policy.submissions.pushes import ALL_PATHS_PATTERNS, PushScanOptions
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.workspace import resources
-from cluster.agents.workspace.discarded import Discarded
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.gate import gate
-from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
-from cluster.agents.workspace.pull_request_branch import stacked, unpushed
-from cluster.agents.workspace.records import Record
-from cluster.agents.workspace.resume import choose_earlier, choose_for_forge
-from cluster.agents.workspace.transfer import saved_ref
-from cluster.agents.workspace.unpushed import OwnersWork, UnpushedWork
+from cluster.agents.workspace.discarded import DiscardedTips
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.gate import run_submission_gate
+from cluster.agents.workspace.old_worktrees import OldWorktree, find_old_worktrees
+from cluster.agents.workspace.pull_request_branch import commit_on_top_of_pushed, find_unpushed_user_commits
+from cluster.agents.workspace.records import WorkspaceRecord
+from cluster.agents.workspace.resume import choose_earlier_pull_request_work, choose_earlier_work
+from cluster.agents.workspace.transfer import format_saved_ref
+from cluster.agents.workspace.unpushed import TaskOwnerWork, UnpushedWork
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 DIFF_BYTES_MAX = 4 << 20
 
@@ -50,15 +50,17 @@ DIFF_BYTES_MAX = 4 << 20
 class GitRepository:
     """Implements ``Repository``, where the methods are described."""
 
-    def __init__(self, workspaces: Workspaces) -> None:
+    def __init__(self, workspaces: WorkspaceFactory) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
         self._branches = Branches(self._home.git_folder, self._home.remote)
-        self._git, self._discarded = Git(self._home.top), Discarded(self._branches)
+        self._git, self._discarded = Git(self._home.top), DiscardedTips(self._branches)
 
-    async def base(self, rules: TaskRules) -> str:
-        """The commit on which new work begins: that of the target, else of the base branch, else the user's HEAD."""
-        names = start_branches(rules)
-        return await self._base_among(await self._branches.tips(*names) if names else {}, rules)
+    async def find_start_commit(self, rules: TaskRules) -> str:
+        """Return the commit on which new work begins: the tip of the target, else of the base branch, else the
+        user's HEAD.
+        """
+        names = list_start_branches(rules)
+        return await self._choose_start_commit(await self._branches.tips(*names) if names else {}, rules)
 
     async def open(
         self,
@@ -70,39 +72,43 @@ class GitRepository:
         history: ForgeHistory | None = None,
         bases: Sequence[str] = (),
     ) -> GitWorkspace:
-        """A workspace for an attempt, with the earlier work on the task."""
+        """Create a workspace for an attempt, with the earlier work on the task."""
         await self._save_other_workspaces(task)
-        tips = await self._branches.tips(*start_branches(rules), *task_branch_patterns(task))
-        base = await self._base_among(tips, rules)
+        tips = await self._branches.tips(*list_start_branches(rules), *task_branch_patterns(task))
+        base = await self._choose_start_commit(tips, rules)
         own, kept = task_branch(task), task_branch_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
-        work = await self._with_unpushed(
+        work = await self._add_unpushed_work(
             task, work, rework_branch(task) if history and history.delivered else own, base
         )
-        discarded = await self._discarded.note(discarded)
+        discarded = await self._discarded.record_tips(discarded)
         if history is None:
-            earlier = await choose_earlier(self._branches, task, work, base, discarded, bases)
+            earlier = await choose_earlier_work(self._branches, task, work, base, discarded, bases)
         else:
             for other, merge in history.merges.items():
                 if not await self._branches.contains(base, merge):
-                    raise MergeMissing(lacks_merge(rules, other, merge))
+                    raise MergeMissing(format_missing_merge_question(rules, other, merge))
             if history.dependencies:
                 base = await commit_dependencies(self._branches, base, history.dependencies)
-            earlier = await choose_for_forge(self._branches, task, work, base, discarded, history, rules.base)
+            earlier = await choose_earlier_pull_request_work(
+                self._branches, task, work, base, discarded, history, rules.base
+            )
         return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
 
     async def open_review(self, agent: AgentIdentity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
-        """A workspace with the files of ``commit``, or else of the target."""
+        """Create a workspace with the files of ``commit``, or else of the target."""
         if commit:
-            await self._get(commit, *task_branch_patterns(task))
-        return await self._workspaces.open_review(agent, task, commit or await self.base(rules), rules)
+            await self._ensure_commit_present(commit, *task_branch_patterns(task))
+        return await self._workspaces.open_review(agent, task, commit or await self.find_start_commit(rules), rules)
 
     async def adopt(self, revision: str, rules: TaskRules) -> SavedWork:
-        """A commit of the user's repository, as if it had been saved from a workspace."""
+        """Return a commit of the user's repository as saved work, as if it had come from a workspace."""
         commit = await self._git.resolve(f"{revision}^{{commit}}")
         if commit is None:
-            raise RepositoryError(f"the repository has no commit {one_line(revision)}; commit your work, and name that")
-        base = await self._branches.merge_base(await self.base(rules), commit)
+            raise RepositoryError(
+                f"the repository has no commit {to_one_line(revision)}; commit your work, and name that"
+            )
+        base = await self._branches.merge_base(await self.find_start_commit(rules), commit)
         await self._git("update-ref", f"refs/swoosh/adopted/{commit}", commit)
         return SavedWork(
             base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base
@@ -118,28 +124,29 @@ class GitRepository:
         pushed: str | None = None,
         body: str = "",
     ) -> Submission | GateRefusal:
-        """Inspect saved work, and make the submission.
+        """Inspect saved work, and build the submission.
 
-        Discarded and unpushed work is looked for first: if the gate made one commit of it all, no merger could
+        Look for discarded and unpushed work first: if the gate squashed it all into one commit, no merger could
         recognize it.
         """
-        if back := await self._discarded.brought_back(saved.head, saved.base, rules.base):
+        if back := await self._discarded.find_reintroduced_commits(saved.head, saved.base, rules.base):
             reason = (
-                f"the work contains commit {back[0][:SHORT]}, which was discarded from the target; "
+                f"the work contains commit {back[0][:SHORT_COMMIT_DIGITS]}, which was discarded from the target; "
                 "do the task on the target as it is now, and do not merge or check out older branches"
             )
             return GateRefusal((reason,))
-        if rules.delivery and (private := await self._unpushed(saved, rules, pushed)):
+        if rules.delivery and (private := await self._find_unpushed_user_commits(saved, rules, pushed)):
             reason = (
-                f"the work contains commit {private[0][:SHORT]} of the user's own {rules.base}, which is not pushed; "
+                f"the work contains commit {private[0][:SHORT_COMMIT_DIGITS]} of the user's own {rules.base}, "
+                "which is not pushed; "
                 "do the task on the commit that was checked out, and do not merge or check out other branches"
             )
             return GateRefusal((reason,))
-        result = await gate(self._workspaces, agent, task, saved, title, rules, body)
+        result = await run_submission_gate(self._workspaces, agent, task, saved, title, rules, body)
         if pushed is None or isinstance(result, GateRefusal):
             return result
-        commit = await stacked(self._branches, result.commit, pushed, saved.base, agent.public_name)
-        await self._git("update-ref", saved_ref(task, commit), commit)
+        commit = await commit_on_top_of_pushed(self._branches, result.commit, pushed, saved.base, agent.public_name)
+        await self._git("update-ref", format_saved_ref(task, commit), commit)
         return replace(result, commit=commit)
 
     async def publish(
@@ -150,23 +157,25 @@ class GitRepository:
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = ALL_PATHS,
+        protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
-        """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own."""
-        commit, scan = submission.commit if submission else saved.snapshot, Scan(protected, [saved.base])
-        strays = [await self._keep_stray(task, stray, scan) for stray in saved.strays]
+        """Put the submission, or else the snapshot, on a branch. Put each stray commit on a separate branch."""
+        commit, scan = submission.commit if submission else saved.snapshot, PushScanOptions(protected, [saved.base])
+        strays = [await self._publish_stray_commit(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
             return next(filter(None, strays), None)
-        work, here = OwnersWork(commit, saved.snapshot), UnpushedWork(self._branches, task)
-        note_published = partial(self._git, "update-ref", _published_ref(task, saved.snapshot), saved.snapshot)
+        work, here = TaskOwnerWork(commit, saved.snapshot), UnpushedWork(self._branches, task)
+        note_published = partial(self._git, "update-ref", _format_published_ref(task, saved.snapshot), saved.snapshot)
         try:
             if owner:
-                branch = await self._keep(task, work, scan, rework=rework, is_submission=submission is not None)
+                branch = await self._publish_on_task_branch(
+                    task, work, scan, rework=rework, is_submission=submission is not None
+                )
             else:
                 branch = await self._branches.publish_on_kept_branch(task, commit, scan)
         except NotPushed as error:
             if not (submission and isinstance(error, ContentRefused)):  # its agent goes on, in the same workspace
-                await (here.keep(work) if owner else here.keep_separately(commit))
+                await (here.store_owner_work(work) if owner else here.store_other_work(commit))
                 await note_published()
             if isinstance(error, AccessRefused):  # that may have come before the scan, whose findings matter more
                 await self._branches.shared.scan_updates([RefUpdate(f"refs/heads/{task_branch(task)}", commit)], scan)
@@ -174,54 +183,60 @@ class GitRepository:
         await note_published()
         return branch
 
-    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+    async def push(self, task: str, commit: str, scan: PushScanOptions, *, rework: bool) -> str | None:
         """Put a submission that has waited for its push on the task's branch."""
         if not (self._home.remote and await self._branches.has_commit(commit)):
             return None
         work, _ = await UnpushedWork(self._branches, task).read()
-        work = work if work and work.commit == commit else OwnersWork(commit, commit)
-        return await self._keep(task, work, scan, rework=rework, is_submission=True)
+        work = work if work and work.commit == commit else TaskOwnerWork(commit, commit)
+        return await self._publish_on_task_branch(task, work, scan, rework=rework, is_submission=True)
 
     @property
     def machine(self) -> str:
-        """The host, and the folder of the repository."""
-        return legible(f"{platform.node()}:{self._home.top}")
+        """Return the host name and the repository's folder."""
+        return replace_unprintable(f"{platform.node()}:{self._home.top}")
 
-    async def _keep(self, task: str, work: OwnersWork, scan: Scan, *, rework: bool, is_submission: bool) -> str:
+    async def _publish_on_task_branch(
+        self, task: str, work: TaskOwnerWork, scan: PushScanOptions, *, rework: bool, is_submission: bool
+    ) -> str:
         branch = await self._branches.publish_task_work(task, work.commit, scan, snapshot=work.snapshot, rework=rework)
         if self._home.remote:
-            await UnpushedWork(self._branches, task).note_pushed(work)
+            await UnpushedWork(self._branches, task).mark_as_pushed(work)
         if is_submission:
-            await self._delete_superseded(task, work.snapshot, branch)
+            await self._delete_superseded_branches(task, work.snapshot, branch)
         return branch
 
-    async def _keep_stray(self, task: str, commit: str, scan: Scan) -> str | None:
-        """The branch with a stray commit; None if it stays on this machine. It must not hold up the other work."""
+    async def _publish_stray_commit(self, task: str, commit: str, scan: PushScanOptions) -> str | None:
+        """Publish a stray commit, and return its branch.
+
+        Return None if it stays on this machine, since it must not hold up the other work.
+        """
         try:
             return await self._branches.publish_on_kept_branch(task, commit, scan)
         except NotPushed:
-            await UnpushedWork(self._branches, task).keep_separately(commit)
+            await UnpushedWork(self._branches, task).store_other_work(commit)
             return None
 
-    async def _with_unpushed(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
-        """The ``work`` on a task's branches, with that which only this machine has.
+    async def _add_unpushed_work(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
+        """Add the work that only this machine has to the ``work`` on a task's branches.
 
-        What its owner has left here takes the place of the branch ``own``, unless the task has moved on without it.
+        The work that the task's owner has left here replaces the branch ``own``, unless the task has moved on without
+        it.
         """
         left, others = await UnpushedWork(self._branches, task).read() if self._home.remote else (None, {})
         if left is None:
             return work | others
-        as_other = {left.commit[:SHORT]: left.commit}
+        as_other = {left.commit[:SHORT_COMMIT_DIGITS]: left.commit}
         if tip := work.get(own):
             is_newest = any([await self._branches.contains(each, tip) for each in (left.commit, left.snapshot)])
         else:
-            is_newest = await choose_earlier(self._branches, task, as_other, base) is not None
+            is_newest = await choose_earlier_work(self._branches, task, as_other, base) is not None
         return work | others | ({own: left.commit} if is_newest else as_other)
 
     async def change(self, commit: str, branch: str, rules: TaskRules) -> SubmissionDiff:
-        """What a submission changes."""
-        await self._get(commit, *filter(None, [branch]))
-        tip = await self.base(rules)
+        """Return the diff, changed files and authors of a submission."""
+        await self._ensure_commit_present(commit, *filter(None, [branch]))
+        tip = await self.find_start_commit(rules)
         since = await find_own_change_base(self._branches, rules, tip, commit) or await self._branches.merge_base(
             tip, commit
         )
@@ -231,30 +246,33 @@ class GitRepository:
             {each.removesuffix(AGENT_EMAIL_SUFFIX) for each in addresses if each.endswith(AGENT_EMAIL_SUFFIX)}
         )
         return SubmissionDiff(
-            since, tuple(map(legible, files)), await self._diff(since, commit), tuple(map(legible, authors))
+            since,
+            tuple(map(replace_unprintable, files)),
+            await self._read_diff_text(since, commit),
+            tuple(map(replace_unprintable, authors)),
         )
 
     async def recover(self, agents: Sequence[AgentIdentity]) -> list[str]:
         """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind."""
         left, own = await self._workspaces.remove_abandoned(), {agent.name for agent in agents}
-        for found in self._agents_workspaces():
-            with self._reserved(found.agent, own) as is_abandoned:
+        for found in self._list_agent_workspaces():
+            with self._lock_agent_if_idle(found.agent, own) as is_abandoned:
                 try:
                     if is_abandoned:
-                        await self._recover(found)
+                        await self._rescue_and_remove(found)
                 except (RepositoryError, OSError) as error:
                     left.append(f"{found.folder} is left: {error}")
         return left
 
     def shortage(self) -> str | None:
-        """Why no attempt should start now, if disk space or memory is low."""
+        """Return why no attempt should start now, if disk space or memory is low."""
         try:
-            return resources.shortage([self._workspaces.root, self._home.git_folder])
+            return resources.describe_disk_shortage([self._workspaces.root, self._home.git_folder])
         except RepositoryError as error:
             return str(error)
 
-    async def _base_among(self, tips: Mapping[str, str], rules: TaskRules) -> str:
-        commit = next((tips[name] for name in start_branches(rules) if name in tips), None)
+    async def _choose_start_commit(self, tips: Mapping[str, str], rules: TaskRules) -> str:
+        commit = next((tips[name] for name in list_start_branches(rules) if name in tips), None)
         if commit is None and rules.delivery and self._home.remote:  # HEAD may have commits that are not pushed
             raise RepositoryError(f"{self._home.remote} has no branch {rules.base} for agents to begin on; push it")
         commit = commit or await self._git.resolve("HEAD")
@@ -262,19 +280,21 @@ class GitRepository:
             raise RepositoryError(f"{self._home.top} has no commit yet; make one with `git commit --allow-empty`")
         return commit
 
-    async def _unpushed(self, saved: SavedWork, rules: TaskRules, pushed: str | None) -> list[str]:
-        """The user's unpushed commits in the work, unless they are the work: a person may hand in their own commit."""
+    async def _find_unpushed_user_commits(self, saved: SavedWork, rules: TaskRules, pushed: str | None) -> list[str]:
+        """Return the user's unpushed commits in the work, unless they are the work itself: a person may submit
+        their own commit.
+        """
         if saved.head == saved.base:
             return []
         known = [saved.base, *filter(None, [pushed])]
         with suppress(AccessRefused):  # finished work is handed in even so
-            known.insert(0, await self.base(rules))
+            known.insert(0, await self.find_start_commit(rules))
         is_adopted = await self._git.resolve(f"refs/swoosh/adopted/{saved.head}")
-        found = await unpushed(self._branches, saved.head, rules.base, known)
+        found = await find_unpushed_user_commits(self._branches, saved.head, rules.base, known)
         return [each for each in found if not (is_adopted and each == saved.head)]
 
-    async def _get(self, commit: str, *branches: str) -> None:
-        """Make sure that a commit is here. If it is not, these branches of the remote are fetched."""
+    async def _ensure_commit_present(self, commit: str, *branches: str) -> None:
+        """Make sure that a commit is in this repository. If it is not, fetch these branches of the remote."""
         wanted = f"{commit}^{{commit}}"
         if await self._git.resolve(wanted):
             return
@@ -284,9 +304,9 @@ class GitRepository:
             advice = (
                 "push it to the remote" if self._home.remote else "machines share work by `git config swoosh.remote`"
             )
-            raise RepositoryError(f"commit {commit[:SHORT]} is not in this repository; {advice}")
+            raise RepositoryError(f"commit {commit[:SHORT_COMMIT_DIGITS]} is not in this repository; {advice}")
 
-    async def _diff(self, since: str, commit: str) -> str:
+    async def _read_diff_text(self, since: str, commit: str) -> str:
         with TemporaryDirectory() as folder:
             file = Path(folder, "diff")
             await self._git("-c", "core.quotePath=false", "diff-tree", "-p", "-M", f"--output={file}", since, commit)
@@ -294,7 +314,7 @@ class GitRepository:
                 text = diff.read(DIFF_BYTES_MAX).decode(errors="replace")
                 return text + ("\n[The rest of the diff is cut off.]\n" if diff.read(1) else "")
 
-    async def _delete_superseded(self, task: str, snapshot: str, spared: str) -> None:
+    async def _delete_superseded_branches(self, task: str, snapshot: str, spared: str) -> None:
         """Delete the kept branches that a submitted snapshot contains. Its own ref keeps their commits."""
         with suppress(GitError):  # the remote may allow nobody to delete branches
             for branch, commit in (await self._branches.tips(task_branch_patterns(task)[1])).items():
@@ -303,12 +323,12 @@ class GitRepository:
 
     # --- workspaces that their agents cannot save ---------------------------------------------------------------------
 
-    def _agents_workspaces(self) -> list[Record | OldWorktree]:
-        return [*(each for each in self._workspaces.records if each.agent), *old_worktrees(self._home)]
+    def _list_agent_workspaces(self) -> list[WorkspaceRecord | OldWorktree]:
+        return [*(each for each in self._workspaces.records if each.agent), *find_old_worktrees(self._home)]
 
     @contextmanager
-    def _reserved(self, agent: str | None, own: set[str]) -> Iterator[bool]:
-        """Whether no program of this agent can be running. If so, none starts during the block."""
+    def _lock_agent_if_idle(self, agent: str | None, own: set[str]) -> Iterator[bool]:
+        """Yield whether no program of this agent can be running. If so, keep any from starting during the block."""
         lock = None if agent is None or agent in own else try_lock_name(self._home.folder / "agents", agent)
         try:
             yield agent in own or lock is not None
@@ -316,40 +336,45 @@ class GitRepository:
             if lock is not None:
                 os.close(lock)
 
-    async def _recover(self, found: Record | OldWorktree) -> None:
-        if isinstance(found, Record):  # its agent may have gone on between the listing and the lock
+    async def _rescue_and_remove(self, found: WorkspaceRecord | OldWorktree) -> None:
+        if isinstance(found, WorkspaceRecord):  # its agent may have gone on between the listing and the lock
             folder = found.folder
             if not (now := [each for each in self._workspaces.records if each.folder == folder]):
                 return
             found = now[0]
-        await self._rescue(found)
-        await (found if isinstance(found, OldWorktree) else await self._workspaces.existing(found)).remove()
+        await self._rescue_work(found)
+        await (found if isinstance(found, OldWorktree) else await self._workspaces.open_existing(found)).remove()
 
     async def _save_other_workspaces(self, task: str) -> None:
-        """Publish what this machine's workspaces have on a task. One that cannot be read hinders no new attempt."""
-        for found in self._agents_workspaces():
+        """Publish the work on a task from this machine's other workspaces.
+
+        Skip one that cannot be read, so that it blocks no new attempt.
+        """
+        for found in self._list_agent_workspaces():
             if found.task == task:
                 try:
-                    await self._rescue(found)
+                    await self._rescue_work(found)
                 except RemoteUnavailable:
                     raise
                 except (RepositoryError, OSError):
                     continue
 
-    async def _rescue(self, found: Record | OldWorktree) -> None:
+    async def _rescue_work(self, found: WorkspaceRecord | OldWorktree) -> None:
         """Put the work in a workspace on kept branches, unless it has been published before."""
         if isinstance(found, OldWorktree):
-            for commit in await found.work():
-                await self._git("update-ref", saved_ref(found.task, commit), commit)
-                await self._keep_stray(found.task, commit, Scan(ALL_PATHS))
+            for commit in await found.collect_work_commits():
+                await self._git("update-ref", format_saved_ref(found.task, commit), commit)
+                await self._publish_stray_commit(found.task, commit, PushScanOptions(ALL_PATHS_PATTERNS))
         elif found.task and self._workspaces.records.is_live(found.folder):
-            saved = await (await self._workspaces.existing(found)).save()
-            if await self._git.resolve(_published_ref(found.task, saved.snapshot)):
+            saved = await (await self._workspaces.open_existing(found)).save()
+            if await self._git.resolve(_format_published_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)
             with suppress(NotPushed):  # it is kept on this machine
                 await self.publish(found.task, saved, None, owner=False)
 
 
-def _published_ref(task: str, snapshot: str) -> str:
-    """Marks a snapshot that needs no branch any more: it has had one, or a submission was made from it."""
+def _format_published_ref(task: str, snapshot: str) -> str:
+    """Return the ref that marks a snapshot as no longer needing a branch: it has had one, or a submission was made
+    from it.
+    """
     return f"refs/swoosh/published/{task}/{snapshot}"

@@ -6,14 +6,14 @@ import shutil
 from collections.abc import Iterable
 from pathlib import Path
 
-DISK_BYTES_MIN = 512 << 20
+FREE_DISK_BYTES_MIN = 512 << 20
 
 
-def shortage(folders: Iterable[Path]) -> str | None:
-    """Which disk of these folders is nearly full, and what to do about it."""
+def describe_disk_shortage(folders: Iterable[Path]) -> str | None:
+    """Return a message with advice if the disk of one of these folders is nearly full, and otherwise None."""
     for folder in folders:
         free = shutil.disk_usage(next(each for each in (folder, *folder.parents) if each.exists())).free
-        if free < DISK_BYTES_MIN:
-            advice = f"free at least {DISK_BYTES_MIN >> 20} MiB, for example with `swoosh clean`"
+        if free < FREE_DISK_BYTES_MIN:
+            advice = f"free at least {FREE_DISK_BYTES_MIN >> 20} MiB, for example with `swoosh clean`"
             return f"only {free >> 20} MiB are free on the disk of {folder}; {advice}"
     return None

@@ -18,26 +18,34 @@ from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, MERGER_NAME, Git
 from cluster.agents.git.dependencies import find_dependencies_commit
 from cluster.agents.git.merge import OURS, THEIRS, UnmergedFiles, merge_into_checkout
 from cluster.agents.interfaces import ForgeHistory, ResumedWork
-from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION
-from cluster.agents.workspace.private import NO_HOOKS
-from cluster.agents.workspace.pull_request_branch import combined, has_peoples_commits, last_dependency, unpushed
-from cluster.agents.workspace.snapshot import GITLINK, TRAILER, ignored_by
-from swoosh.text import legible
+from cluster.agents.policy.submissions.gate_rules import OTHER_VERSION_SUFFIX
+from cluster.agents.workspace.private import NO_HOOKS_OPTIONS
+from cluster.agents.workspace.pull_request_branch import (
+    find_last_dependency_commit,
+    find_unpushed_user_commits,
+    has_human_commits,
+    merge_with_pushed_commits,
+)
+from cluster.agents.workspace.snapshot import GITLINK_MODE, SNAPSHOT_TRAILER, read_ignored_trailers
+from swoosh.text import replace_unprintable
 
-_MERGERS_COMMITS = (
+_FIND_MERGER_COMMIT_ARGUMENTS = (
     "rev-list",
     "--merges",
     "--basic-regexp",
     f"--committer=<{MERGER_NAME}{AGENT_EMAIL_SUFFIX}>",
     "--max-count=1",
 )
-_MARKER = "^>{3,} [0-9a-f]{40}"
-"""The last line of a conflict, after a merge of a commit that was named in full. An attribute may set its length."""
+_CONFLICT_END_PATTERN = "^>{3,} [0-9a-f]{40}"
+"""Matches the last line of a conflict, after a merge of a commit that was named in full.
+
+An attribute may set the marker's length.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class Earlier:
-    """The commit from which to resume a task, and the branches with work that it does not contain.
+class EarlierWork:
+    """Holds the commit from which to resume a task, and the branches with work that it does not contain.
 
     ``lost`` are commits of the target on which that work began, and which the target no longer has. ``pushed`` is as in
     ``ResumedWork``. With ``since``, the work is only the difference to that commit, which has the task's dependencies.
@@ -50,29 +58,33 @@ class Earlier:
     since: str | None = None
 
 
-async def choose_earlier(
+async def choose_earlier_work(
     branches: Branches,
     task: str,
     tips: Mapping[str, str],
     base: str,
     discarded: Sequence[str] = (),
     bases: Sequence[str] = (),
-) -> Earlier | None:
-    """The newest work among ``tips``, {branch: commit}, that neither ``base`` nor a ``discarded`` tip contains.
+) -> EarlierWork | None:
+    """Choose the newest work among ``tips``, {branch: commit}, that neither ``base`` nor a ``discarded`` tip contains.
 
-    That is the task's own branch, or a kept branch that continues it. Without an own branch, snapshots go before other
-    commits, which may be a stash or an experiment, and what is older than a merge of the task does not count.
-    ``bases`` are commits on which the work may have begun.
+    That is the task's own branch, or a kept branch that continues it. Without an own branch, snapshots take precedence
+    over other commits, which may be a stash or an experiment, and work that is older than a merge of the task does not
+    count. ``bases`` are commits on which the work may have begun.
     """
     git, targets = branches.git, (base, *discarded)
     tips = await branches.find_unmerged_tips(tips, targets)
     newest = tips.get(task_branch(task))
     if newest is None:
-        tips = {name: commit for name, commit in tips.items() if not await _is_merged_since(git, task, commit, targets)}
+        tips = {
+            name: commit
+            for name, commit in tips.items()
+            if not await _was_task_merged_after(git, task, commit, targets)
+        }
         if not tips:
             return None
         newest_first = ("rev-list", "--no-walk=sorted", *tips.values())
-        newest = (await git(*newest_first, f"--grep=^{TRAILER}:") or await git(*newest_first)).split()[0]
+        newest = (await git(*newest_first, f"--grep=^{SNAPSHOT_TRAILER}:") or await git(*newest_first)).split()[0]
     for commit in tips.values():
         if commit != newest and await branches.contains(commit, newest):
             newest = commit
@@ -81,10 +93,12 @@ async def choose_earlier(
     )
     known = (await git("rev-list", "--no-walk", "--ignore-missing", *bases, "--")).split() if bases else []
     former = [each for each in known if not await branches.contains(each, newest)]  # the user may have tried the work
-    return Earlier(newest, tuple(others), await _lost(branches, newest, base, [*discarded, *former]))
+    return EarlierWork(
+        newest, tuple(others), await _find_lost_target_commits(branches, newest, base, [*discarded, *former])
+    )
 
 
-async def choose_for_forge(
+async def choose_earlier_pull_request_work(
     branches: Branches,
     task: str,
     tips: Mapping[str, str],
@@ -92,71 +106,83 @@ async def choose_for_forge(
     discarded: Sequence[str],
     history: ForgeHistory,
     base_branch: str,
-) -> Earlier | None:
-    """As ``choose_earlier``, for work that goes into a pull request.
+) -> EarlierWork | None:
+    """Choose the work to resume for a task that goes into a pull request, as ``choose_earlier_work`` does.
 
-    It includes what people have pushed to that request, and nothing that the user has not pushed to ``base_branch``.
+    Include what people have pushed to that pull request, and nothing that the user has not pushed to ``base_branch``.
     """
     own, work, pushed, both = task_branch(task), dict(tips), None, None
     head, rework = tips.get(own), tips.get(rework_branch(task))
     if history.delivered:
-        pushed = head if head and await has_peoples_commits(branches, head, base) else None
-        if rework and (both := await combined(branches, rework, pushed, history.delivered) if pushed else rework):
+        pushed = head if head and await has_human_commits(branches, head, base) else None
+        if rework and (
+            both := await merge_with_pushed_commits(branches, rework, pushed, history.delivered) if pushed else rework
+        ):
             work[own] = both
         elif head is None and await branches.fetch_if_missing(
             history.delivered
         ):  # the branch was deleted with its request
             work[own] = history.delivered
-    earlier = await choose_earlier(branches, task, work, base, discarded)
+    earlier = await choose_earlier_work(branches, task, work, base, discarded)
     if earlier is None:
         return None
-    below = await _below_snapshots(branches.git, earlier.commit)
-    began = await _below_snapshots(branches.git, rework) if rework and earlier.commit == both else below
+    below = await _find_commit_below_snapshots(branches.git, earlier.commit)
+    began = await _find_commit_below_snapshots(branches.git, rework) if rework and earlier.commit == both else below
     since = await find_dependencies_commit(branches, began, base)
     if since is None and earlier.commit in (head, history.delivered):
-        since = await last_dependency(branches, task, earlier.commit, base)
+        since = await find_last_dependency_commit(branches, task, earlier.commit, base)
     if since:
         return replace(earlier, lost=(since,), pushed=pushed, since=since)
     bases = [each for each in history.bases if await branches.has_commit(each)]
     lost = await branches.find_merge_bases_outside(below, bases, [base])
-    lost += await unpushed(branches, below, base_branch, [base, *filter(None, [pushed])])
+    lost += await find_unpushed_user_commits(branches, below, base_branch, [base, *filter(None, [pushed])])
     return replace(earlier, lost=tuple(dict.fromkeys([*earlier.lost, *lost])), pushed=pushed)
 
 
-async def _is_merged_since(git: Git, task: str, commit: str, targets: Sequence[str]) -> bool:
-    """Whether the task was merged after this work was made. It was then left over from what has been taken back."""
+async def _was_task_merged_after(git: Git, task: str, commit: str, targets: Sequence[str]) -> bool:
+    """Return whether the task was merged after this work was made.
+
+    If so, the work is a leftover of a merge that was undone.
+    """
     seconds = await git("rev-list", "--no-walk", "--no-commit-header", "--format=%ct", commit)
     trailer = "--grep=^Task: " + task.replace(".", r"\.") + "$"
-    return bool(await git(*_MERGERS_COMMITS, trailer, f"--max-age={seconds or 0}", *targets, f"^{commit}", "--"))
+    return bool(
+        await git(*_FIND_MERGER_COMMIT_ARGUMENTS, trailer, f"--max-age={seconds or 0}", *targets, f"^{commit}", "--")
+    )
 
 
-async def _lost(branches: Branches, work: str, base: str, discarded: Sequence[str]) -> tuple[str, ...]:
-    """See ``Earlier.lost``. A merger's commit counts too, since this machine may lack the tip that was discarded."""
+async def _find_lost_target_commits(
+    branches: Branches, work: str, base: str, discarded: Sequence[str]
+) -> tuple[str, ...]:
+    """Return the target's former commits on which the work began.
+
+    Count a merger's commit too, since this machine may lack the discarded tip.
+    """
     git = branches.git
-    work = await _below_snapshots(git, work)
-    merged = (await git(*_MERGERS_COMMITS, "--grep=^Task: ", work, f"^{base}", "--")).split()
+    work = await _find_commit_below_snapshots(git, work)
+    merged = (await git(*_FIND_MERGER_COMMIT_ARGUMENTS, "--grep=^Task: ", work, f"^{base}", "--")).split()
     return tuple(await branches.find_merge_bases_outside(work, [*discarded, *merged], [base]))
 
 
-async def _below_snapshots(git: Git, work: str) -> str:
-    """The commit on which the files of a snapshot are based; any other commit is returned as it is."""
-    while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{TRAILER}:", work):
+async def _find_commit_below_snapshots(git: Git, work: str) -> str:
+    """Return the commit on which a snapshot's files are based. Return any other commit unchanged."""
+    while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{SNAPSHOT_TRAILER}:", work):
         work = f"{snapshot}^"
     return work
 
 
-async def _to_merge(git: Git, earlier: Earlier) -> str:
-    """A commit with the files of the earlier work, and only the history on which they are based.
+async def _build_commit_to_merge(git: Git, earlier: EarlierWork) -> str:
+    """Return a commit with the files of the earlier work, and only the history on which they are based.
 
     A snapshot also has the work that it resumed as a parent, and with it any discarded commits below that. If those
-    have come back to the target, git would take the snapshot to have undone them.
+    have come back to the target, git would conclude that the snapshot has undone them.
     """
     work = earlier.commit
-    below = earlier.since or await _below_snapshots(git, work)
+    below = earlier.since or await _find_commit_below_snapshots(git, work)
     return work if below == work else await git("commit-tree", f"{work}^{{tree}}", "-p", below, "-m", "Earlier work")
 
 
-async def _apply(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
+async def _merge_earlier_changes(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
     """Merge the changes of the earlier work, and not those of the ``lost`` commits below it.
 
     For that, HEAD is for a moment a commit with the same files that has the lost commits as parents.
@@ -164,7 +190,10 @@ async def _apply(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
     options = ("--squash", "--ff", "--allow-unrelated-histories")
     if not lost:
         return await merge_into_checkout(git, work, *options)
-    base, move_head = await git("rev-parse", "HEAD"), (*NO_HOOKS, "update-ref", "--no-deref", "-m", "swoosh", "HEAD")
+    base, move_head = (
+        await git("rev-parse", "HEAD"),
+        (*NO_HOOKS_OPTIONS, "update-ref", "--no-deref", "-m", "swoosh", "HEAD"),
+    )
     parents = [word for parent in (base, *lost) for word in ("-p", parent)]
     await git(*move_head, await git("commit-tree", f"{base}^{{tree}}", *parents, "-m", "Resume earlier work"))
     unmerged = await merge_into_checkout(git, work, *options)
@@ -173,14 +202,14 @@ async def _apply(git: Git, work: str, lost: Sequence[str]) -> UnmergedFiles:
     return unmerged
 
 
-async def resume(git: Git, earlier: Earlier) -> ResumedWork:
+async def resume_earlier_work(git: Git, earlier: EarlierWork) -> ResumedWork:
     """Merge earlier work into the files and the index of a fresh checkout."""
-    work = await _to_merge(git, earlier)
-    unmerged = await _apply(git, work, earlier.lost)
+    work = await _build_commit_to_merge(git, earlier)
+    unmerged = await _merge_earlier_changes(git, work, earlier.lost)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
     marked = await git.read_entries(
-        "diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--"
+        "diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_CONFLICT_END_PATTERN}", "HEAD", "--"
     )
     for name, stages in list(unmerged.items()):
         original, _, side = name.rpartition("~")
@@ -190,22 +219,29 @@ async def resume(git: Git, earlier: Earlier) -> ResumedWork:
         elif (
             name not in marked
             and {OURS, THEIRS} <= set(stages)
-            and all(each.mode != GITLINK for each in stages.values())
+            and all(each.mode != GITLINK_MODE for each in stages.values())
         ):
             await _write_both_versions(git, name)
-    beside = await git.read_entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
+    beside = await git.read_entries(
+        "ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION_SUFFIX}"
+    )
     conflicts = sorted({*marked, *unmerged, *beside})
-    ignored = tuple(map(legible, await ignored_by(git, earlier.commit)))
-    return ResumedWork(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed, ignored)
+    ignored = tuple(map(replace_unprintable, await read_ignored_trailers(git, earlier.commit)))
+    return ResumedWork(
+        earlier.commit, tuple(map(replace_unprintable, conflicts)), earlier.others, earlier.pushed, ignored
+    )
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:
-    """If one side has a folder or a link, git moves the other to ``FILE~HEAD``. The gate would let that name pass."""
-    (git.folder / name).replace(git.folder / f"{original}{OTHER_VERSION}")
+    """Rename a file that git has moved to ``FILE~HEAD`` because one side has a folder or a link.
+
+    The gate would not notice git's name.
+    """
+    (git.folder / name).replace(git.folder / f"{original}{OTHER_VERSION_SUFFIX}")
     await git("update-index", "--force-remove", "--", name)
 
 
 async def _write_both_versions(git: Git, name: str) -> None:
-    """Git has left the target's version in the file. Move it aside, and put the earlier work there."""
-    (git.folder / name).replace(git.folder / f"{name}{OTHER_VERSION}")
+    """Move the target's version of a conflicting file aside, and put the earlier work's version in its place."""
+    (git.folder / name).replace(git.folder / f"{name}{OTHER_VERSION_SUFFIX}")
     await git("checkout-index", "--force", "--stage=3", "--", name)

@@ -19,207 +19,249 @@ from cluster.agents.credentials import CREDENTIALS
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, list_registered_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
-from cluster.agents.policy.text import tail
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
+from cluster.agents.policy.text import sanitize_tail
 from cluster.agents.workspace import hidden_tokens
-from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
-from cluster.agents.workspace.private import hooks_folder
-from cluster.agents.workspace.python_path import STARTUP
-from cluster.agents.workspace.records import Record, Records
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.location import IN_CHECKOUT_FOLDER_NAME, TEMPORARY_FOLDERS, list_workspace_roots
+from cluster.agents.workspace.private import find_hooks_folder
+from cluster.agents.workspace.python_path import PYTHON_STARTUP_FOLDER
+from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
+from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime import system
-from cluster.runtime.children import ChildProcess, ProcessGroup, Stream
-from swoosh.hashing import digest_hex
+from cluster.runtime.children import ChildProcess, ProcessGroup, StdioTarget
+from swoosh.hashing import compute_hex_digest
 
-FORGE_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
-"""What a strict sandbox removes from the environment."""
+FORGE_CREDENTIAL_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
+"""A strict sandbox removes these variables from the environment."""
 _CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
 _CREDENTIAL_VARIABLES = ("XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
-_SUBMODULE_SETTINGS = ("modules/*/config", "modules/*/*/config", "modules/*/*/*/config")
-_BROWSERS_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
-_BROWSERS_IN_CONFIG = (
+_SUBMODULE_CONFIG_GLOBS = ("modules/*/config", "modules/*/*/config", "modules/*/*/*/config")
+_BROWSER_PROFILES_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
+_BROWSER_PROFILES_IN_CONFIG = (
     *("chromium", "google-chrome", "google-chrome-beta", "google-chrome-unstable", "microsoft-edge"),
     *("BraveSoftware", "vivaldi", "opera", "mozilla"),
 )
-_PACKAGED_BROWSERS = (
+_PACKAGED_BROWSER_PROFILES = (
     *(f"snap/{name}" for name in ("firefox", "chromium", "brave", "opera", "vivaldi")),
     *(f".var/app/{name}" for name in ("org.mozilla.firefox", "org.chromium.Chromium", "com.google.Chrome")),
     *(f".var/app/{name}" for name in ("com.brave.Browser", "com.microsoft.Edge")),
 )
-_CLUSTER_SECRETS = ("keys", "ca.key", "offline.key", "node-[0-9]*")
-_SIGNALS = "TERM,INT"
-_ORDINARY_ID = "1000"
-_UNPROTECTED = "Agents and checks can then change your checkout and your git settings, and read your keys."
+_CLUSTER_SECRET_GLOBS = ("keys", "ca.key", "offline.key", "node-[0-9]*")
+_SIGNALS_IGNORED_BY_WRAPPER = "TERM,INT"
+_UNPRIVILEGED_USER_ID = "1000"
+_NO_SANDBOX_WARNING = "Agents and checks can then change your checkout and your git settings, and read your keys."
 
 
-class Access(Enum):
-    """What a command can do with a path and all below it. If one path has several, the last of this list counts."""
+class MountAccess(Enum):
+    """Says what a command can do with a path and everything below it.
+
+    If a path has several of these, the last in this list wins.
+    """
 
     PRIVATE = auto()
-    """It has an empty one of its own."""
+    """The command gets its own empty folder at this path."""
     WRITE = auto()
     READ = auto()
     HIDDEN = auto()
 
 
-def default_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
-    """The mode without ``--sandbox``. A plain command has no adapter."""
+def default_sandbox_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
+    """Return the sandbox mode to use without ``--sandbox``. A plain command has no adapter."""
     if allows_commands:
         return SandboxMode.STRICT
     return SandboxMode.PROTECT if has_adapter else SandboxMode.OFF
 
 
-async def choose(wanted: SandboxMode | None, default: SandboxMode, say: Callable[[str], None]) -> SandboxMode:
-    """The mode to use: ``wanted``, or else the default. If the default cannot be had, ``say`` is told, and it is OFF.
+async def choose_sandbox_mode(
+    wanted: SandboxMode | None, default: SandboxMode, say: Callable[[str], None]
+) -> SandboxMode:
+    """Return the ``wanted`` mode, or else the default.
+
+    If the default is unavailable, warn through ``say``, and return OFF.
 
     Raises:
-        RepositoryError: the wanted mode cannot be had, or the default is STRICT and cannot be had.
+        RepositoryError: the wanted mode is unavailable, or the default is STRICT and is unavailable.
     """
     mode = wanted or default
-    if mode is SandboxMode.OFF or (why := await _why_unavailable()) is None:
+    if mode is SandboxMode.OFF or (why := await _diagnose_bubblewrap()) is None:
         return mode
     if wanted:
         raise RepositoryError(f"--sandbox {wanted} is not possible: {why}, or use --sandbox off")
     if mode is SandboxMode.STRICT:
-        raise RepositoryError(f"{ALLOW_COMMANDS} needs a sandbox: {why}. To do without one, add --sandbox off")
-    say(f"There is no sandbox: {why}. {_UNPROTECTED} --sandbox off silences this warning.")
+        raise RepositoryError(f"{ALLOW_COMMANDS_FLAG} needs a sandbox: {why}. To do without one, add --sandbox off")
+    say(f"There is no sandbox: {why}. {_NO_SANDBOX_WARNING} --sandbox off silences this warning.")
     return SandboxMode.OFF
 
 
-async def _why_unavailable() -> str | None:
+async def _diagnose_bubblewrap() -> str | None:
     if not system.IS_LINUX:
         return "it needs Linux; run SWOOSH in a container or a virtual machine"
     if shutil.which("bwrap") is None:
         return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
-    trial = await ChildProcess(isolated(["true"]), stderr=Stream.PIPE, group=ProcessGroup.INHERITED).run()
+    trial = await ChildProcess(
+        wrap_without_mounts(["true"]), stderr=StdioTarget.PIPE, group=ProcessGroup.INHERITED
+    ).run()
     if trial.returncode == 0:
         return None
-    why = tail(trial.stderr.decode(errors="replace"), 1)
+    why = sanitize_tail(trial.stderr.decode(errors="replace"), 1)
     return f"bubblewrap does not work here ({why}); allow it to create user namespaces"
 
 
-def isolated(words: Sequence[str]) -> tuple[str, ...]:
-    """A command in the namespaces of a sandbox, but without its mounts. It shows what can run in one."""
-    return (*_wrapper(["--dev-bind", "/", "/", "--proc", "/proc"]), *words)
+def wrap_without_mounts(words: Sequence[str]) -> tuple[str, ...]:
+    """Wrap a command in a sandbox's namespaces, but without its mounts, to test whether it can run in a sandbox."""
+    return (*_build_bubblewrap_prefix(["--dev-bind", "/", "/", "--proc", "/proc"]), *words)
 
 
-def _wrapper(options: Sequence[str]) -> tuple[str, ...]:
-    """The words before a command.
+def _build_bubblewrap_prefix(options: Sequence[str]) -> tuple[str, ...]:
+    """Return the words that go before a command to run it in bubblewrap.
 
     Bubblewrap would die of a SIGTERM to the process group, and take the command with it at once. So it ignores the
     signal, and the command gets it. Root becomes an ordinary user, or Codex could not start its own bubblewrap.
     """
-    user = ("--unshare-user", "--uid", _ORDINARY_ID, "--gid", _ORDINARY_ID) if os.geteuid() == 0 else ()
+    user = (
+        ("--unshare-user", "--uid", _UNPRIVILEGED_USER_ID, "--gid", _UNPRIVILEGED_USER_ID) if os.geteuid() == 0 else ()
+    )
     isolation = ("--unshare-pid", "--die-with-parent", "--cap-drop", "ALL", *user)
-    env, bwrap = _installed("env"), _installed("bwrap")
-    before, after = (env, f"--ignore-signal={_SIGNALS}"), (env, f"--default-signal={_SIGNALS}", "--")
+    env, bwrap = _resolve_program_path("env"), _resolve_program_path("bwrap")
+    before, after = (
+        (env, f"--ignore-signal={_SIGNALS_IGNORED_BY_WRAPPER}"),
+        (env, f"--default-signal={_SIGNALS_IGNORED_BY_WRAPPER}", "--"),
+    )
     return (*before, bwrap, *isolation, *options, "--", *after)
 
 
-def _installed(program: str) -> str:
-    """The program's full path. The PATH of a command may begin with a folder that agents write, such as .venv/bin."""
+def _resolve_program_path(program: str) -> str:
+    """Return the program's full path.
+
+    A command's PATH may begin with a folder that agents can write, such as .venv/bin.
+    """
     return os.path.abspath(shutil.which(program) or f"/usr/bin/{program}")
 
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """The sandbox around one workspace of the repository ``source``.
+    """Builds the sandbox around one workspace of the repository ``source``.
 
-    One that ``downloads`` is for SWOOSH's own git commands in a new workspace, which may need the user's credentials.
+    With ``downloads``, it is for SWOOSH's own git commands in a new workspace, which may need the user's credentials.
     """
 
     mode: SandboxMode
     home: Home
-    source: Source
-    record: Record
+    source: SourceRepository
+    record: WorkspaceRecord
     downloads: bool = False
     caches: tuple[Path, ...] = ()
-    """The folders beside the workspaces that package managers write."""
+    """Lists the folders beside the workspaces that package managers write to."""
 
     @property
     def removed_variables(self) -> tuple[str, ...]:
-        """The environment variables that a command does not get."""
-        return (*FORGE_VARIABLES, "TMPDIR", "TMP", "TEMP") if self.mode is SandboxMode.STRICT else ()
+        """Return the environment variables that a sandboxed command does not get."""
+        return (*FORGE_CREDENTIAL_VARIABLES, "TMPDIR", "TMP", "TEMP") if self.mode is SandboxMode.STRICT else ()
 
-    def wrap(
+    def wrap_command(
         self, words: Sequence[str] = (), writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
     ) -> tuple[str, ...]:
-        """A command as it is started in the sandbox. Without ``words``, what has to stand before a command."""
+        """Return the command line that runs ``words`` in the sandbox.
+
+        Without ``words``, return only the prefix for a command.
+        """
         if self.mode is SandboxMode.OFF:
             return tuple(words)
         is_strict = self.mode is SandboxMode.STRICT
         options = ["--ro-bind", "/", "/", "--dev", "/dev"] if is_strict else ["--dev-bind", "/", "/"]
         options += ["--proc", "/proc"]
-        for path, access in self._mounts(words[:1], writable, hidden):
-            options += self._options(path, access)
-        for file, copy in self._settings_without_credentials():
+        for path, access in self._list_mounts(words[:1], writable, hidden):
+            options += self._build_mount_options(path, access)
+        for file, copy in self._write_sanitized_git_settings():
             options += ["--ro-bind", str(copy), str(file)]
         if os.geteuid() == 0:
-            options += ["--ro-bind", str(self._passwd()), "/etc/passwd"]
+            options += ["--ro-bind", str(self._write_passwd_file()), "/etc/passwd"]
         options += [word for name in self.removed_variables for word in ("--unsetenv", name)]
         if words and "=" in words[0]:  # env would take the program for a variable
             words = ("sh", "-c", 'exec "$@"', "sh", *words)
-        return (*_wrapper(options), *words)
+        return (*_build_bubblewrap_prefix(options), *words)
 
-    def _mounts(
+    def _list_mounts(
         self, programs: Sequence[str], writable: Sequence[Path], also_hidden: Sequence[Path]
-    ) -> list[tuple[Path, Access]]:
-        """The paths that exist, outer ones first, since a mount covers all earlier ones below it."""
+    ) -> list[tuple[Path, MountAccess]]:
+        """Return the existing paths to mount, with their access.
+
+        Outer ones come first, since a mount covers all earlier ones below it.
+        """
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
-        credentials = _credentials() if is_strict else () if self.downloads else _forge_tokens()
-        hidden = _existing(*self._keys(), *_browser_profiles(), *self._workspaces(), *credentials, *also_hidden)
-        settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
-        named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
+        credentials = _list_credential_paths() if is_strict else () if self.downloads else _list_forge_token_paths()
+        hidden = _resolve_existing_paths(
+            *self._list_key_paths(),
+            *_list_browser_profiles(),
+            *self._list_workspace_folders(),
+            *credentials,
+            *also_hidden,
+        )
+        settings = _resolve_existing_paths(
+            source.git_folder, source.lfs_folder, find_hooks_folder(source), *self._ensure_git_settings_files()
+        )
+        named = _resolve_existing_paths(
+            *writable, *map(source.resolve_setting_path, source.get_setting_values("swoosh.writable"))
+        )
         paths = {
-            Access.PRIVATE: _existing(*TEMPORARY) if is_strict else [],
-            Access.WRITE: [self.record.folder, self.record.scratch, *self.caches]
-            + [path for path in named if not _is_below(path, [*hidden, *settings])],
-            Access.READ: [*settings, *_existing(*source.checkouts())],
-            Access.HIDDEN: hidden,
+            MountAccess.PRIVATE: _resolve_existing_paths(*TEMPORARY_FOLDERS) if is_strict else [],
+            MountAccess.WRITE: [self.record.folder, self.record.scratch, *self.caches]
+            + [path for path in named if not _is_below_any(path, [*hidden, *settings])],
+            MountAccess.READ: [*settings, *_resolve_existing_paths(*source.list_checkouts())],
+            MountAccess.HIDDEN: hidden,
         }
         found = {path: access for access, each in paths.items() for path in each}
-        for path in _needed_in_temporary(programs) if is_strict else ():
-            if not _is_below(path, [each for each, access in found.items() if access is not Access.PRIVATE]):
-                found.setdefault(path, Access.READ)
+        for path in _list_needed_temporary_paths(programs) if is_strict else ():
+            if not _is_below_any(path, [each for each, access in found.items() if access is not MountAccess.PRIVATE]):
+                found.setdefault(path, MountAccess.READ)
         return sorted(found.items(), key=lambda mount: len(mount[0].parts))
 
-    def _options(self, path: Path, access: Access) -> tuple[str, ...]:
-        if access is Access.WRITE:
+    def _build_mount_options(self, path: Path, access: MountAccess) -> tuple[str, ...]:
+        if access is MountAccess.WRITE:
             return "--bind-try", str(path), str(path)
-        if access is Access.READ:
+        if access is MountAccess.READ:
             return "--ro-bind-try", str(path), str(path)
-        return ("--tmpfs", str(path)) if path.is_dir() else ("--ro-bind", str(self._file("empty", "")), str(path))
+        return (
+            ("--tmpfs", str(path))
+            if path.is_dir()
+            else ("--ro-bind", str(self._write_mount_file("empty", "")), str(path))
+        )
 
-    def _settings_without_credentials(self) -> Iterator[tuple[Path, Path]]:
-        """While a forge is in use, each file of git settings that has credentials, and a copy without them."""
+    def _write_sanitized_git_settings(self) -> Iterator[tuple[Path, Path]]:
+        """Yield each git settings file that has credentials, and a copy without them, while a forge is in use."""
         if self.downloads or not CREDENTIALS.is_guarding:
             return
         files = [each.file for each in self.source.settings if each.file]
-        files += [file for pattern in _SUBMODULE_SETTINGS for file in self.source.git_folder.glob(pattern)]
-        for file in _existing(*dict.fromkeys(files)):
-            if (text := hidden_tokens.cleaned(file)) is not None:
-                yield file, self._file(f"settings-{digest_hex('folder', os.fsencode(file))[:16]}", text)
+        files += [file for pattern in _SUBMODULE_CONFIG_GLOBS for file in self.source.git_folder.glob(pattern)]
+        for file in _resolve_existing_paths(*dict.fromkeys(files)):
+            if (text := hidden_tokens.read_without_credentials(file)) is not None:
+                yield (
+                    file,
+                    self._write_mount_file(f"settings-{compute_hex_digest('folder', os.fsencode(file))[:16]}", text),
+                )
 
-    def _keys(self) -> Iterator[Path]:
-        """Every place at which SWOOSH knows of keys."""
+    def _list_key_paths(self) -> Iterator[Path]:
+        """Yield every path at which SWOOSH knows of keys."""
         folders = [self.home.folder, *list_registered_folders()]
         yield from (*folders, config_folder())
         for file in (*config_folder().glob("*.toml"), *(folder / self.home.cluster_file.name for folder in folders)):
             with suppress(OSError, ValueError):
-                if (key := Membership.read(file).key) and not _is_below(Path(key), [*folders, config_folder()]):
-                    yield from _keys_at(Path(key))
+                if (key := Membership.read(file).key) and not _is_below_any(Path(key), [*folders, config_folder()]):
+                    yield from _list_secrets_near_key(Path(key))
         for folder in folders:
-            for link in _existing(*folder.glob(f"{OUTSIDE_KEYS}/*")):
-                yield from _keys_at(link)
+            for link in _resolve_existing_paths(*folder.glob(f"{OUTSIDE_KEYS}/*")):
+                yield from _list_secrets_near_key(link)
 
-    def _workspaces(self) -> Iterator[Path]:
-        """The folders that may have workspaces."""
-        yield from roots()
-        yield from (each.folder.parent.parent for each in (self.record, *Records(self.home)))
-        yield from (checkout / IN_CHECKOUT for checkout in self.source.checkouts())
+    def _list_workspace_folders(self) -> Iterator[Path]:
+        """Yield the folders that may contain workspaces."""
+        yield from list_workspace_roots()
+        yield from (each.folder.parent.parent for each in (self.record, *WorkspaceRecordStore(self.home)))
+        yield from (checkout / IN_CHECKOUT_FOLDER_NAME for checkout in self.source.list_checkouts())
 
-    def _git_settings(self) -> Iterator[Path]:
-        """The files that git reads its settings from. Only what exists can be made read-only, so they are created.
+    def _ensure_git_settings_files(self) -> Iterator[Path]:
+        """Yield the files from which git reads its settings.
+
+        Create missing ones, since only existing files can be made read-only.
 
         ``~/.gitconfig`` is not created beside ``~/.config/git/config``, because `git config --global` would then stop
         using the latter.
@@ -234,21 +276,29 @@ class Sandbox:
         files = (*named, file, folder / "config", *(each.file for each in self.source.settings if each.file))
         yield from (folder, *(each for each in dict.fromkeys(files) if each.is_file()))
 
-    def _passwd(self) -> Path:
-        """The list of users, in which root has the number that it has inside. SSH and Node.js fail without an entry."""
-        entry = f"root:x:{_ORDINARY_ID}:{_ORDINARY_ID}:root:{Path('~root').expanduser()}:/bin/sh\n"
-        return self._file("passwd", entry + Path("/etc/passwd").read_text())
+    def _write_passwd_file(self) -> Path:
+        """Write a passwd file in which root has the user id that it gets inside the sandbox.
 
-    def _file(self, name: str, text: str) -> Path:
-        """A file to mount. It is written in place, because a file that is replaced cannot be mounted meanwhile."""
-        path = Records(self.home).folder / name
+        SSH and Node.js fail without an entry.
+        """
+        entry = f"root:x:{_UNPRIVILEGED_USER_ID}:{_UNPRIVILEGED_USER_ID}:root:{Path('~root').expanduser()}:/bin/sh\n"
+        return self._write_mount_file("passwd", entry + Path("/etc/passwd").read_text())
+
+    def _write_mount_file(self, name: str, text: str) -> Path:
+        """Write a file to mount, and return its path.
+
+        Write it in place, because a file cannot be mounted while it is being replaced.
+        """
+        path = WorkspaceRecordStore(self.home).folder / name
         if not path.exists() or path.read_bytes() != os.fsencode(text):
             path.write_bytes(os.fsencode(text))
         return path
 
 
-def _keys_at(path: Path) -> Iterator[Path]:
-    """A key file, and all secrets of the cluster directory that it is in. ``path`` may also be such a directory.
+def _list_secrets_near_key(path: Path) -> Iterator[Path]:
+    """Yield a key file, and all secrets of the cluster directory that contains it.
+
+    ``path`` may also be such a directory.
 
     The directory itself stays visible, since the user may keep other things in it.
     """
@@ -257,53 +307,67 @@ def _keys_at(path: Path) -> Iterator[Path]:
         yield path
         directory = path.parent.parent
     if path.is_dir() or (directory / "genesis.json").exists():
-        yield from (each for pattern in _CLUSTER_SECRETS for each in directory.glob(pattern))
+        yield from (each for pattern in _CLUSTER_SECRET_GLOBS for each in directory.glob(pattern))
 
 
-def _browser_profiles() -> Iterator[Path]:
-    """Where the usual browsers keep what pages have stored. The token of SWOOSH's page is among that."""
-    yield from (Path.home() / name for name in (*_BROWSERS_IN_HOME, *_PACKAGED_BROWSERS))
-    yield from (config_folder().parent / name for name in _BROWSERS_IN_CONFIG)
+def _list_browser_profiles() -> Iterator[Path]:
+    """Yield the folders where common browsers keep the data that pages store. That includes the token of SWOOSH's
+    page.
+    """
+    yield from (Path.home() / name for name in (*_BROWSER_PROFILES_IN_HOME, *_PACKAGED_BROWSER_PROFILES))
+    yield from (config_folder().parent / name for name in _BROWSER_PROFILES_IN_CONFIG)
 
 
-def _credentials() -> Iterator[Path]:
-    """Where SSH, git and the forges' tools keep credentials, and the sockets of the user's key rings."""
-    yield from (*CREDENTIALS.files, *_forge_logins(), *_git_logins(), *_named_by(_CREDENTIAL_VARIABLES))
+def _list_credential_paths() -> Iterator[Path]:
+    """Yield the paths where SSH, git and the forges' tools keep credentials, and the sockets of the user's key
+    rings.
+    """
+    yield from (
+        *CREDENTIALS.files,
+        *_list_forge_login_paths(),
+        *_list_git_login_paths(),
+        *_read_paths_from_variables(_CREDENTIAL_VARIABLES),
+    )
 
 
-def _forge_tokens() -> Iterator[Path]:
-    """Where the token of a forge that is in use may be. Other files of git stay, since builds may need their logins."""
+def _list_forge_token_paths() -> Iterator[Path]:
+    """Yield the paths that may contain the token of a forge in use.
+
+    Git's other files stay visible, since builds may need their logins.
+    """
     yield from CREDENTIALS.files
     if CREDENTIALS.is_guarding:
-        yield from (*_forge_logins(), *filter(hidden_tokens.has_token, _git_logins()))
+        yield from (*_list_forge_login_paths(), *filter(hidden_tokens.has_token, _list_git_login_paths()))
 
 
-def _forge_logins() -> Iterator[Path]:
+def _list_forge_login_paths() -> Iterator[Path]:
     for forge in FORGES.values():
         yield from (config_folder().parent / name for name in forge.login_folders)
-        yield from _named_by(forge.login_variables)
+        yield from _read_paths_from_variables(forge.login_variables)
 
 
-def _git_logins() -> list[Path]:
+def _list_git_login_paths() -> list[Path]:
     return [*(Path.home() / name for name in _CREDENTIALS_IN_HOME), config_folder().parent / "git" / "credentials"]
 
 
-def _named_by(variables: Sequence[str]) -> list[Path]:
+def _read_paths_from_variables(variables: Sequence[str]) -> list[Path]:
     return [Path(os.environ[name]) for name in variables if os.environ.get(name)]
 
 
-def _needed_in_temporary(programs: Sequence[str]) -> list[Path]:
-    """The home folder and the programs, if they are in a temporary folder that a strict sandbox would cover."""
-    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix), STARTUP)
-    found = _existing(*(each for each in places if each.is_absolute()))
-    return [path for path in found if _is_below(path.parent, TEMPORARY)]
+def _list_needed_temporary_paths(programs: Sequence[str]) -> list[Path]:
+    """Return the home folder and the programs' paths, if they are in a temporary folder that a strict sandbox would
+    cover.
+    """
+    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix), PYTHON_STARTUP_FOLDER)
+    found = _resolve_existing_paths(*(each for each in places if each.is_absolute()))
+    return [path for path in found if _is_below_any(path.parent, TEMPORARY_FOLDERS)]
 
 
-def _existing(*paths: Path) -> list[Path]:
-    """The real places of those that exist. Devices are left out: /dev/null is a usual value of git settings."""
+def _resolve_existing_paths(*paths: Path) -> list[Path]:
+    """Return the real paths of those that exist. Leave out /dev/null, which is a common value of git settings."""
     real = (Path(os.path.realpath(path)) for path in paths)
     return [path for path in real if os.path.exists(path) and not path.is_relative_to("/dev/null")]
 
 
-def _is_below(path: Path, folders: Sequence[Path]) -> bool:
+def _is_below_any(path: Path, folders: Sequence[Path]) -> bool:
     return any(path.is_relative_to(folder) for folder in folders)

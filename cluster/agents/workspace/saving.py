@@ -13,93 +13,107 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import Git
 from cluster.agents.interfaces import SavedWork
-from cluster.agents.policy.text import SHORT, listed, one_line
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
 from cluster.agents.workspace import private
-from cluster.agents.workspace.ignored import ignored_sources
-from cluster.agents.workspace.records import Record, Start
-from cluster.agents.workspace.snapshot import commit_snapshot, files_as_tree
-from cluster.agents.workspace.source import Source
-from cluster.agents.workspace.strays import find_strays
+from cluster.agents.workspace.ignored import list_ignored_sources
+from cluster.agents.workspace.records import AttemptStartState, WorkspaceRecord
+from cluster.agents.workspace.snapshot import commit_snapshot, write_working_tree
+from cluster.agents.workspace.source import SourceRepository
+from cluster.agents.workspace.strays import find_stray_commits
 from cluster.agents.workspace.submodules import save_submodules
-from cluster.agents.workspace.transfer import saved_ref, transfer
+from cluster.agents.workspace.transfer import format_saved_ref, transfer_commits
 
-_UNFINISHED = {"rebase-merge": "rebase", "rebase-apply": "rebase", "sequencer": "cherry-pick", "BISECT_LOG": "bisect"}
-"""What git has in its folder during an operation of several steps. Until that ends, HEAD lacks some of the commits."""
-DELETED = "the workspace was deleted, with all work in it; do the task again, and leave the folder in place"
-DAMAGED = (
+_GIT_OPERATIONS_BY_MARKER = {
+    "rebase-merge": "rebase",
+    "rebase-apply": "rebase",
+    "sequencer": "cherry-pick",
+    "BISECT_LOG": "bisect",
+}
+"""Maps the files that git keeps during a multi-step operation to its name.
+
+Until the operation ends, HEAD lacks some of the commits.
+"""
+WORKSPACE_DELETED_MESSAGE = (
+    "the workspace was deleted, with all work in it; do the task again, and leave the folder in place"
+)
+GIT_FOLDER_DAMAGED_MESSAGE = (
     "the workspace's .git was deleted or damaged, so its files are kept but not its commits; "
     "check the files, and leave .git alone"
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Saver:
+class WorkspaceSaver:
     """Saves the workspace of an attempt. ``git`` runs in its folder and sandbox."""
 
     git: Git
-    source: Source
-    record: Record
-    start: Start
+    source: SourceRepository
+    record: WorkspaceRecord
+    start: AttemptStartState
 
     async def save(self) -> SavedWork:
-        """See ``Workspace.save``.
+        """Store everything that the attempt wrote on refs of the user's repository, as ``Workspace.save`` describes.
 
         Raises:
-            GitError, OSError: it could not be saved.
+            GitError, OSError: the work could not be saved.
         """
         folder = self.record.folder
         if folder.is_symlink() or not folder.is_dir() or not any(folder.iterdir()):
-            return replace(self._unchanged(), problems=(DELETED,))
+            return replace(self._build_unchanged_result(), problems=(WORKSPACE_DELETED_MESSAGE,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
         git = self.git.with_variables(
             GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder)
         )  # whatever its settings say
         if self.record.git_folder != str(self.source.git_folder):  # the user's repository has moved
-            git = _borrowing(git, self.source.git_folder / "objects")
+            git = _with_alternate_objects(git, self.source.git_folder / "objects")
         if await git.resolve(f"{self.record.base}^{{commit}}"):
-            return await self._save(git)
+            return await self._save_with_git(git)
         with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
             # Without refs: any that is newer than the attempt, such as another task's, would pass for the agent's.
             private.create(Path(spare), replace(self.source, refs={}, symbolic_refs={}), self.record.base)
-            saved = await self._save(git.with_variables(GIT_DIR=spare))
-        return replace(saved, problems=(DAMAGED, *saved.problems))
+            saved = await self._save_with_git(git.with_variables(GIT_DIR=spare))
+        return replace(saved, problems=(GIT_FOLDER_DAMAGED_MESSAGE, *saved.problems))
 
-    def _unchanged(self) -> SavedWork:
+    def _build_unchanged_result(self) -> SavedWork:
         base, resumed = self.record.base, self.start.resumed
         return SavedWork(base, base, resumed.commit if resumed else base, self.start.tree, changed=False)
 
-    async def _save(self, git: Git) -> SavedWork:
+    async def _save_with_git(self, git: Git) -> SavedWork:
         record, start = self.record, self.start
-        ignored = sorted(set(await ignored_sources(git)) - set(start.ignored))
-        saved = await self._snapshot(git, sorted({*ignored, *(start.resumed.ignored if start.resumed else ())}))
-        strays = await find_strays(git, (record.base, saved.snapshot, *start.known))
-        refs = {saved_ref(start.task, commit): commit for commit in (saved.snapshot, *strays) if commit != record.base}
+        ignored = sorted(set(await list_ignored_sources(git)) - set(start.ignored))
+        saved = await self._create_snapshot(git, sorted({*ignored, *(start.resumed.ignored if start.resumed else ())}))
+        strays = await find_stray_commits(git, (record.base, saved.snapshot, *start.known))
+        refs = {
+            format_saved_ref(start.task, commit): commit
+            for commit in (saved.snapshot, *strays)
+            if commit != record.base
+        }
         if start.resumed and not saved.changed and await git.succeeds("cat-file", "-e", saved.tree):
             # The gate needs these files, and no commit has them on this base yet.
             holder = await commit_snapshot(git, start.task, saved.tree, [record.base, saved.snapshot], start.seconds)
-            refs[saved_ref(start.task, holder)] = holder
+            refs[format_saved_ref(start.task, holder)] = holder
         if refs:
-            await transfer(git, self.source, refs)
-        problems = [*await _unfinished(git), *await self._submodule_problems(git, saved)]
+            await transfer_commits(git, self.source, refs)
+        problems = [*await _describe_unfinished_operations(git), *await self._save_submodule_work(git, saved)]
         if strays and not saved.changed and not problems:
-            commits = listed([commit[:SHORT] for commit in strays])
+            commits = format_name_list([commit[:SHORT_COMMIT_DIGITS] for commit in strays])
             problems.append(
                 f"the work was left on another branch or in the stash, as commit {commits}; "
                 "leave it checked out when you finish"
             )
         return replace(saved, strays=tuple(strays), problems=tuple(problems), ignored=tuple(ignored))
 
-    async def _snapshot(self, git: Git, ignored: Sequence[str]) -> SavedWork:
+    async def _create_snapshot(self, git: Git, ignored: Sequence[str]) -> SavedWork:
         base, start = self.record.base, self.start
         head = await git.resolve("HEAD^{commit}") or base
-        tree = await files_as_tree(git, self.record.scratch, base, start.set_up)
+        tree = await write_working_tree(git, self.record.scratch, base, start.set_up)
         is_committed = tree == await git.resolve(f"{head}^{{tree}}")
         if head == base:
             is_changed = tree != start.tree
         else:  # an older commit that was only looked at is no change
             is_changed = not (is_committed and await git.succeeds("merge-base", "--is-ancestor", head, base))
         if not is_changed:
-            return self._unchanged()
+            return self._build_unchanged_result()
         submitted = self.record.submitted
         if submitted and (submitted.head, submitted.tree) == (head, tree):
             return SavedWork(base, head, submitted.snapshot, tree, changed=True)
@@ -111,27 +125,33 @@ class Saver:
         snapshot = await commit_snapshot(git, start.task, tree, parents, start.seconds, ignored)
         return SavedWork(base, head, snapshot, tree, changed=True)
 
-    async def _submodule_problems(self, git: Git, saved: SavedWork) -> list[str]:
-        """Uncommitted edits in a submodule count only if nothing else was done, because builds make some."""
+    async def _save_submodule_work(self, git: Git, saved: SavedWork) -> list[str]:
+        """Save the work in submodules, and return it as problems.
+
+        Uncommitted edits count only if nothing else was done, because builds make some.
+        """
         record, start = self.record, self.start
         found = await save_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
         return [
-            one_line(
+            to_one_line(
                 f"{work.path} is another repository; what changes it must be done there "
-                f"(this work is kept as {listed(work.refs, 3)} in {work.saved_in})"
+                f"(this work is kept as {format_name_list(work.refs, 3)} in {work.saved_in})"
             )
             for work in found
             if work.is_committed or not saved.changed
         ]
 
 
-def _borrowing(git: Git, objects: Path) -> Git:
-    """Git that also reads these objects. The wrapper says so, since a fetch clears the sending side's variables."""
+def _with_alternate_objects(git: Git, objects: Path) -> Git:
+    """Return a ``Git`` that also reads these objects.
+
+    Set the variable in its wrapper, since a fetch clears the sending side's variables.
+    """
     escaped = str(objects).replace("\\", "\\\\").replace('"', '\\"')
     return replace(git, wrapper=(*git.wrapper, "env", f'GIT_ALTERNATE_OBJECT_DIRECTORIES="{escaped}"'))
 
 
-async def _unfinished(git: Git) -> list[str]:
+async def _describe_unfinished_operations(git: Git) -> list[str]:
     state = await git.find_git_folder()
-    begun = dict.fromkeys(what for name, what in _UNFINISHED.items() if (state / name).exists())
+    begun = dict.fromkeys(what for name, what in _GIT_OPERATIONS_BY_MARKER.items() if (state / name).exists())
     return [f"a {what} is unfinished; end it before you finish, as `git status` says" for what in begun]

@@ -13,12 +13,16 @@ from itertools import pairwise
 
 from cluster.agents.git.command import Git, GitError
 
-_MOVED = re.compile(r"(?:reset|[^:]* \((?:start|abort|finish)\)):|(?!commit)[^:(]*: [Ff]ast-forward$|clone:|swoosh$|$")
-"""Messages in the reflog which say that HEAD moved to a commit that was there before."""
+_HEAD_MOVED_PATTERN = re.compile(
+    r"(?:reset|[^:]* \((?:start|abort|finish)\)):|(?!commit)[^:(]*: [Ff]ast-forward$|clone:|swoosh$|$"
+)
+"""Matches the reflog messages which say that HEAD moved to a commit that already existed."""
 
 
-async def find_strays(git: Git, known: Iterable[str]) -> list[str]:
-    """The newest commits of a private repository that none of the ``known`` commits contains, nor a remote branch."""
+async def find_stray_commits(git: Git, known: Iterable[str]) -> list[str]:
+    """Return the newest commits of a private repository that neither a ``known`` commit nor a remote branch
+    contains.
+    """
     made, left = await read_reflog(git)
     stashed = (await git("stash", "list", "--format=%H")).split()
     excluded = "".join(f"^{commit}\n" for commit in known)
@@ -34,7 +38,9 @@ async def find_strays(git: Git, known: Iterable[str]) -> list[str]:
 
 
 async def read_reflog(git: Git) -> tuple[set[str], set[str]]:
-    """The commits that were made at HEAD, and those of them that a checkout or an unfinished rebase has left."""
+    """Return the commits that were made at HEAD, and those of them that a checkout or an unfinished rebase has left
+    behind.
+    """
     logged = []
     with suppress(GitError):  # HEAD is on a branch that has no commit yet
         logged = (await git("log", "--walk-reflogs", "--format=%H %gs")).split("\n")
@@ -42,7 +48,7 @@ async def read_reflog(git: Git) -> tuple[set[str], set[str]]:
     for (before, _, _), (commit, _, why) in pairwise(line.partition(" ") for line in ["", *reversed(logged)]):
         if why.startswith("checkout:"):
             left = (left | {before}) - {commit}
-        elif not _MOVED.match(why):
+        elif not _HEAD_MOVED_PATTERN.match(why):
             made.add(commit)
     state = await git.find_git_folder()
     left |= {path.read_text(errors="replace").strip() for path in state.glob("rebase-*/orig-head")}

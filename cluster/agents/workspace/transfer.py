@@ -14,39 +14,49 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import Git, GitError, temporary_folder
 from cluster.agents.workspace.private import create
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.source import SourceRepository
 from cluster.runtime.durable import sync_tree
 from swoosh.hashing import digest_file, is_hex
 
-_SETTINGS = ("protocol.version=2", "protocol.file.allow=always", "core.fsync=committed", f"core.hooksPath={os.devnull}")
-_OPTIONS = ("--quiet", "--no-tags", "--no-prune", "--no-write-fetch-head", "--no-auto-gc")
-_KNOWN_REFS = ("refs/heads", "refs/tags", "refs/remotes", "refs/swoosh/workspaces")
+_FETCH_SETTINGS = (
+    "protocol.version=2",
+    "protocol.file.allow=always",
+    "core.fsync=committed",
+    f"core.hooksPath={os.devnull}",
+)
+_FETCH_OPTIONS = ("--quiet", "--no-tags", "--no-prune", "--no-write-fetch-head", "--no-auto-gc")
+_KNOWN_REF_PREFIXES = ("refs/heads", "refs/tags", "refs/remotes", "refs/swoosh/workspaces")
 _ARRIVED, _NO_HEAD = "refs/arrived", "ref: refs/arrived/none"
 _CHUNK_BYTES = 1 << 20
 
 
-def saved_ref(task: str, commit: str) -> str:
-    """The ref that keeps a commit of an attempt for good. It is no branch, so it is neither listed nor pushed."""
+def format_saved_ref(task: str, commit: str) -> str:
+    """Return the ref that keeps a commit of an attempt permanently.
+
+    It is not a branch, so it is neither listed nor pushed.
+    """
     return f"refs/swoosh/saved/{task}/{commit}"
 
 
-async def transfer(private: Git, source: Source, refs: Mapping[str, str]) -> None:
-    """Set ``refs``, {ref: commit}, in the source to commits of the private repository.
+async def transfer_commits(private: Git, source: SourceRepository, refs: Mapping[str, str]) -> None:
+    """Fetch commits from the private repository into the source, and set ``refs``, {ref: commit}, to them.
 
     The sending side of the fetch reads the private repository's settings, so it runs in the sandbox of ``private``.
 
     Raises:
-        GitError, OSError: something is not there yet. Nothing is half written.
+        GitError, OSError: something was not transferred. Nothing is left half written.
     """
     git_folder = await private.find_git_folder()
     for store in {git_folder / "lfs", private.folder / ".git" / "lfs"}:  # they differ if .git is damaged
         _copy_lfs_objects(store, source.lfs_folder)
     sender = shlex.join((*private.wrapper, "git", "upload-pack"))
-    shared = [f"core.sharedRepository={value or 'true'}" for value in source.values("core.sharedrepository")]
-    settings = [word for setting in (*_SETTINGS, *shared) for word in ("-c", setting)]
+    shared = [
+        f"core.sharedRepository={value or 'true'}" for value in source.get_setting_values("core.sharedrepository")
+    ]
+    settings = [word for setting in (*_FETCH_SETTINGS, *shared) for word in ("-c", setting)]
     wanted = "".join(f"+{commit}:{_ARRIVED}/{commit}\n" for commit in dict.fromkeys(refs.values()))
-    words = (*_OPTIONS, f"--upload-pack={sender}", "--stdin", str(git_folder))
-    async with _receiver(source) as receiver:
+    words = (*_FETCH_OPTIONS, f"--upload-pack={sender}", "--stdin", str(git_folder))
+    async with _open_receiving_repository(source) as receiver:
         await receiver(*settings, "fetch", *words, send=wanted, GIT_ALLOW_PROTOCOL="file")
         missing = [commit for commit in refs.values() if not (receiver.folder / _ARRIVED / commit).exists()]
     if missing:  # git only warns if it lacks a commit's history
@@ -56,12 +66,12 @@ async def transfer(private: Git, source: Source, refs: Mapping[str, str]) -> Non
 
 
 @asynccontextmanager
-async def _receiver(source: Source) -> AsyncIterator[Git]:
-    """A temporary repository that writes to the objects of the source, but has only its branches and workspaces' refs.
+async def _open_receiving_repository(source: SourceRepository) -> AsyncIterator[Git]:
+    """Yield a temporary repository that writes to the source's objects, but has only its branches and workspace refs.
 
     A fetch reads every ref several times, and the source has some for each task that was ever done.
     """
-    words = ("for-each-ref", "--format=%(refname) %(objectname)", *_KNOWN_REFS)
+    words = ("for-each-ref", "--format=%(refname) %(objectname)", *_KNOWN_REF_PREFIXES)
     refs = {name: held for line in (await source.git(*words)).split("\n") if line for name, held in [line.split(" ")]}
     with temporary_folder(source.git_folder) as folder:
         create(folder, replace(source, refs=refs, symbolic_refs={}), _NO_HEAD)
@@ -70,7 +80,7 @@ async def _receiver(source: Source) -> AsyncIterator[Git]:
 
 
 def _copy_lfs_objects(store: Path, target: Path) -> None:
-    """Copy the objects that ``target`` lacks. One whose content does not match its name is left out."""
+    """Copy the LFS objects that ``target`` lacks. Skip any whose content does not match its name."""
     for path in store.glob("objects/??/??/*"):
         copy = target / path.relative_to(store)
         if not is_hex(path.name, 64) or copy.exists() or not path.is_file():

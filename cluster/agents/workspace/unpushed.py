@@ -12,56 +12,63 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.policy.text import SHORT
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 
-PREFIX = "refs/swoosh/unpushed/"
+UNPUSHED_REF_PREFIX = "refs/swoosh/unpushed/"
 _WORK, _SNAPSHOT = "work", "snapshot"
 
 
 @dataclass(frozen=True, slots=True)
-class OwnersWork:
-    """A submission or a snapshot, and the ``snapshot`` from which it was made."""
+class TaskOwnerWork:
+    """Holds the commit of a task's owner, which is a submission or a snapshot, and the ``snapshot`` from which it
+    was made.
+    """
 
     commit: str
     snapshot: str
 
 
 class UnpushedWork:
-    """The unpushed work on one task."""
+    """Manages the refs that hold the unpushed work on one task."""
 
     def __init__(self, branches: Branches, task: str) -> None:
-        self._branches, self._prefix = branches, f"{PREFIX}{task}/"
+        self._branches, self._prefix = branches, f"{UNPUSHED_REF_PREFIX}{task}/"
 
-    async def read(self) -> tuple[OwnersWork | None, dict[str, str]]:
-        """The owner's work, and {short name: commit} for all other work."""
+    async def read(self) -> tuple[TaskOwnerWork | None, dict[str, str]]:
+        """Return the owner's work, and {short name: commit} for all other work."""
         listed = await self._branches.git("for-each-ref", "--format=%(refname:lstrip=4) %(objectname)", self._prefix)
         refs = dict(line.split() for line in listed.splitlines())
         commit, snapshot = refs.pop(_WORK, None), refs.pop(_SNAPSHOT, None)
-        return OwnersWork(commit, snapshot or commit) if commit else None, refs
+        return TaskOwnerWork(commit, snapshot or commit) if commit else None, refs
 
-    async def keep(self, work: OwnersWork) -> None:
-        """Note the newest work of the task's owner."""
-        await self._change(await self._superseded_by(work) | {_WORK: work.commit, _SNAPSHOT: work.snapshot})
+    async def store_owner_work(self, work: TaskOwnerWork) -> None:
+        """Store the newest work of the task's owner."""
+        await self._update_refs(
+            await self._plan_superseded_deletions(work) | {_WORK: work.commit, _SNAPSHOT: work.snapshot}
+        )
 
-    async def keep_separately(self, commit: str) -> None:
-        """Note other work."""
-        await self._change({commit[:SHORT]: commit})
+    async def store_other_work(self, commit: str) -> None:
+        """Store a commit that is not the owner's current work under its own ref."""
+        await self._update_refs({commit[:SHORT_COMMIT_DIGITS]: commit})
 
-    async def note_pushed(self, work: OwnersWork) -> None:
-        """Forget what the owner's work contains, now that it is on the remote."""
-        await self._change(await self._superseded_by(work))
+    async def mark_as_pushed(self, work: TaskOwnerWork) -> None:
+        """Delete the refs that the owner's work contains, now that it is on the remote."""
+        await self._update_refs(await self._plan_superseded_deletions(work))
 
-    async def _superseded_by(self, work: OwnersWork) -> dict[str, str | None]:
-        """The changes that delete what ``work`` contains. An earlier owner's work that it lacks becomes other work."""
+    async def _plan_superseded_deletions(self, work: TaskOwnerWork) -> dict[str, str | None]:
+        """Return the ref changes that delete what ``work`` contains.
+
+        An earlier owner's work that it lacks is kept as other work.
+        """
         (old, others), contains = await self.read(), self._branches.contains
         changes: dict[str, str | None] = {name: None for name, x in others.items() if await contains(work.snapshot, x)}
         if old:
             changes |= {_WORK: None, _SNAPSHOT: None}
             if not (await contains(work.snapshot, old.commit) or await contains(work.snapshot, old.snapshot)):
-                changes[old.commit[:SHORT]] = old.commit
+                changes[old.commit[:SHORT_COMMIT_DIGITS]] = old.commit
         return changes
 
-    async def _change(self, refs: dict[str, str | None]) -> None:
+    async def _update_refs(self, refs: dict[str, str | None]) -> None:
         lines = [f"update {self._prefix}{n} {x}\n" if x else f"delete {self._prefix}{n}\n" for n, x in refs.items()]
         if lines:
             await self._branches.git("-c", "core.fsync=committed", "update-ref", "--stdin", send="".join(lines))

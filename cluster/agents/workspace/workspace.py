@@ -1,7 +1,7 @@
-"""A workspace with real git: a folder with a private repository, a sandbox and a range of ports.
+"""Implements a workspace with real git: a folder with a private repository, a sandbox and a range of ports.
 
-Whoever works there controls its git settings and hooks. So every git command that SWOOSH runs there goes through the
-same sandbox as the agent's own commands.
+An agent that works there controls its git settings and hooks. So every git command that SWOOSH runs there goes through
+the same sandbox as the agent's own commands.
 """
 
 from __future__ import annotations
@@ -28,41 +28,54 @@ from cluster.agents.interfaces import (
     SetupFailed,
     SetupInterrupted,
 )
-from cluster.agents.policy.ecosystems.setups import ADVICE, KnownSetup, interruption, known_setup
-from cluster.agents.policy.rules import NOTIFY_VARIABLE
-from cluster.agents.policy.runs import Exit
+from cluster.agents.policy.ecosystems.setups import (
+    ADVICE_BY_INTERRUPTION,
+    KnownSetup,
+    detect_setup_interruption,
+    recognize_setup_command,
+)
+from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
+from cluster.agents.policy.runs import CommandExit
 from cluster.agents.process import OutputFile, run_command
 from cluster.agents.workspace import agent_settings, includes, ports, private
-from cluster.agents.workspace.folders import delete
-from cluster.agents.workspace.ignored import ignored_sources
-from cluster.agents.workspace.location import choose_root
-from cluster.agents.workspace.lock_files import dependency_changes, update_lock_files
-from cluster.agents.workspace.python_path import python_path
-from cluster.agents.workspace.records import Record, Records, Start, Submitted
-from cluster.agents.workspace.resume import Earlier, resume
+from cluster.agents.workspace.folders import delete_folders
+from cluster.agents.workspace.ignored import list_ignored_sources
+from cluster.agents.workspace.location import choose_workspace_root
+from cluster.agents.workspace.lock_files import find_dependency_changes, update_lock_files
+from cluster.agents.workspace.python_path import build_python_path_variables
+from cluster.agents.workspace.records import AttemptStartState, SubmissionRecord, WorkspaceRecord, WorkspaceRecordStore
+from cluster.agents.workspace.resume import EarlierWork, resume_earlier_work
 from cluster.agents.workspace.sandbox import Sandbox
-from cluster.agents.workspace.saving import Saver
-from cluster.agents.workspace.setup import Installation, variables_for
-from cluster.agents.workspace.snapshot import differences, files_as_tree
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.saving import WorkspaceSaver
+from cluster.agents.workspace.setup import SetupRun, build_setup_environment
+from cluster.agents.workspace.snapshot import diff_tree_entries, write_working_tree
+from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.submodules import check_out_submodules
 from cluster.agents.workspace.tool_caches import ToolCaches
-from cluster.agents.workspace.transfer import transfer
+from cluster.agents.workspace.transfer import transfer_commits
 from cluster.runtime.clock import Clock
 from swoosh.state import TaskRules
 
-SETUP_SECONDS = 1_800.0
-_FULL = (errno.ENOSPC, errno.EDQUOT)
+SETUP_TIMEOUT_SECONDS = 1_800.0
+_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 
 
 class GitWorkspace:
-    """Implements ``Workspace``. ``Workspaces`` makes new ones, and finds those that a crash has left."""
+    """Implements ``Workspace`` with real git.
+
+    ``WorkspaceFactory`` creates new ones, and finds those that a crash has left.
+    """
 
     def __init__(
-        self, home: Home, clock: Clock, source: Source, record: Record, agent: AgentIdentity | None = None
+        self,
+        home: Home,
+        clock: Clock,
+        source: SourceRepository,
+        record: WorkspaceRecord,
+        agent: AgentIdentity | None = None,
     ) -> None:
         self._home, self._clock, self._source, self._agent = home, clock, source, agent
-        self._records, self.record = Records(home), record
+        self._records, self.record = WorkspaceRecordStore(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
         self._setup: KnownSetup | None = None
@@ -76,73 +89,75 @@ class GitWorkspace:
 
     @property
     def folder(self) -> Path:
-        """Where the files are."""
+        """Return the folder that contains the workspace's files."""
         return self.record.folder
 
     @property
     def base(self) -> str:
-        """The commit that was checked out at the start."""
+        """Return the commit that was checked out at the start."""
         return self.record.base
 
     @property
     def resumed(self) -> ResumedWork | None:
-        """The earlier work that it began with, if there was any."""
+        """Return the earlier work that the workspace began with, if there was any."""
         return self.record.start.resumed if self.record.start else None
 
     @property
     def scratch(self) -> Path:
-        """A folder for files that are never saved."""
+        """Return the folder for files that are never saved."""
         return self.record.scratch
 
     @property
     def settings(self) -> Sequence[Setting]:
-        """The user's git settings when it was made."""
+        """Return the user's git settings as they were when the workspace was created."""
         return self._source.settings
 
     @property
     def caches(self) -> Sequence[Path]:
-        """The folders outside it that its package managers and build tools must be able to write."""
-        return self._tool_caches.writable()
+        """Return the folders outside the workspace that its package managers and build tools must be able to write."""
+        return self._tool_caches.list_writable_folders()
 
     @property
     def offline_variables(self) -> Mapping[str, str]:
-        """The variables with which those tools work without a network."""
+        """Return the variables that make package managers and build tools work without a network."""
         return self._tool_caches.offline_variables()
 
     @cached_property
     def _tool_caches(self) -> ToolCaches:
-        caches = ToolCaches(choose_root(self._home), self.record.sandbox, self._source, self.folder)
-        with self._explained("cannot be used"):
+        caches = ToolCaches(choose_workspace_root(self._home), self.record.sandbox, self._source, self.folder)
+        with self._wrap_errors("cannot be used"):
             caches.create()
         return caches
 
     def command(
         self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = (), is_hook: bool = False
     ) -> PreparedCommand:
-        """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist.
+        """Prepare a command to run in this workspace.
 
-        No sandbox shows it the paths ``hidden``. A check gets ``CI``, since some test runners otherwise wait for
-        changes. A hook does not, since some would skip their work.
+        A strict sandbox also lets it write those of ``writable`` that exist.
+
+        Every sandbox hides the paths ``hidden`` from it. A check gets ``CI``, since some test runners otherwise wait
+        for changes. A hook does not, since some would skip their work.
         """
-        removed = (*self._sandbox.removed_variables, NOTIFY_VARIABLE)
+        removed = (*self._sandbox.removed_variables, NOTIFY_URLS_VARIABLE)
         environment = {
             **({} if self.record.agent or is_hook else {"CI": "true"}),
-            **self._tool_caches.applied_to(
+            **self._tool_caches.apply_to_environment(
                 {name: value for name, value in inherited_environment().items() if name not in removed}
             ),
             **author_variables(self.record.author),
             **self._port_variables,
-            **python_path(self._source.top, self.folder),
+            **build_python_path_variables(self._source.top, self.folder),
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
         if self._setup:
-            environment = variables_for(self._setup, self.folder, environment)
+            environment = build_setup_environment(self._setup, self.folder, environment)
         sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
-        return PreparedCommand(sandbox.wrap(words, writable, hidden), self.folder, environment)
+        return PreparedCommand(sandbox.wrap_command(words, writable, hidden), self.folder, environment)
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
-        """The beginning of an ordinary file; see ``Workspace.read``."""
+        """Read up to ``bytes_max`` bytes from the start of a regular file. Return None for anything else."""
         careful = os.O_NOFOLLOW | os.O_NONBLOCK
         try:
             with open(self.folder / name, "rb", opener=lambda path, flags: os.open(path, flags | careful)) as file:
@@ -156,20 +171,23 @@ class GitWorkspace:
             path.unlink(missing_ok=True)
 
     async def git(self, *words: str, send: str = "", **variables: str) -> str:
-        """Run ``git WORDS`` here, in the sandbox. Raises GitError."""
-        with self._explained("cannot be used"):
-            return await self._git()(*words, send=send, **variables)
+        """Run ``git WORDS`` in the workspace's sandbox. Raise GitError if it fails."""
+        with self._wrap_errors("cannot be used"):
+            return await self._create_git_runner()(*words, send=send, **variables)
 
     def sandboxed_git(self) -> Git:
-        """Runs git here, in the sandbox, before any agent or check has. It may download missing files."""
-        return self._git(downloads=True)
+        """Return a ``Git`` that runs in the sandbox and may download missing files.
+
+        Use it only before any agent or check has run here.
+        """
+        return self._create_git_runner(downloads=True)
 
     async def checkout(self, commit: str) -> None:
-        """Make the files those of a commit, on no branch. Of all that was done here, only ignored files stay."""
-        with self._explained("cannot be used"):
-            git = self._git()
-            await self._source.fetch_missing(commit)
-            await private.check_out(git, commit)
+        """Check out a commit with a detached HEAD. Discard all changes except ignored files."""
+        with self._wrap_errors("cannot be used"):
+            git = self._create_git_runner()
+            await self._source.fetch_missing_blobs(commit)
+            await private.check_out_detached(git, commit)
             await git("clean", "--quiet", "-ffd")
             await check_out_submodules(git, self._source)
 
@@ -180,42 +198,49 @@ class GitWorkspace:
             SetupFailed: it failed, or took too long.
         """
         if rules.setup:
-            with self._explained("cannot be made"):
-                output = self._log(on_line)
-                if not (ended := await self.set_up(rules.setup, output)).succeeded:
-                    raise SetupFailed(_failure(f"the setup command `{rules.setup}`", ended, output))
+            with self._wrap_errors("cannot be made"):
+                output = self._open_setup_log(on_line)
+                if not (ended := await self.run_setup_script(rules.setup, output)).succeeded:
+                    raise SetupFailed(_format_command_failure(f"the setup command `{rules.setup}`", ended, output))
 
-    async def set_up(self, script: str, output: OutputFile) -> Exit:
-        """Run a setup command. Of one that SWOOSH has chosen, an earlier result may be copied instead.
+    async def run_setup_script(self, script: str, output: OutputFile) -> CommandExit:
+        """Run a setup command. If SWOOSH has chosen it, an earlier result may be copied instead.
 
         Raises:
-            SetupInterrupted: such a command has failed for a reason that says nothing about the files.
+            SetupInterrupted: such a command has failed for a reason unrelated to the files.
         """
-        is_first, self._setup = self._setup is None, known_setup(script)
+        is_first, self._setup = self._setup is None, recognize_setup_command(script)
         command = self.command(("sh", "-c", script))
         if self._setup is None:
-            return await self._run(command, output)
+            return await self._run_setup_command(command, output)
         command = replace(command, environment={"CI": "true", **command.environment})  # checks use the result too
-        parts = (self._setup, self.record, self._git(), choose_root(self._home), self._clock, output)
-        installation = Installation(*parts, partial(self._run, command, output))
-        ended = await installation.install(SETUP_SECONDS, is_untouched=is_first)
+        parts = (
+            self._setup,
+            self.record,
+            self._create_git_runner(),
+            choose_workspace_root(self._home),
+            self._clock,
+            output,
+        )
+        installation = SetupRun(*parts, partial(self._run_setup_command, command, output))
+        ended = await installation.install(SETUP_TIMEOUT_SECONDS, is_untouched=is_first)
         _raise_if_interrupted(f"the setup command `{script}`", ended, output)
         return ended
 
     async def update_dependencies(self, saved: SavedWork, rules: TaskRules) -> bool:
-        """See ``Workspace.update_dependencies``."""
-        changes = await dependency_changes(self._source.git, self.base, saved.tree, _commands(rules))
+        """Update lock files and packages if the work changes dependencies, and return whether it does."""
+        changes = await find_dependency_changes(self._source.git, self.base, saved.tree, _join_project_commands(rules))
         if not changes.manifests or (start := self.record.start) is None:
             return False
-        with self._explained("cannot be used"):
-            updated = await update_lock_files(self, changes, _commands(rules))
+        with self._wrap_errors("cannot be used"):
+            updated = await update_lock_files(self, changes, _join_project_commands(rules))
             set_up = dict(start.set_up)
             if rules.setup and (updated or not changes.locks):
-                before = await files_as_tree(self._git(), self.scratch, self.base)
+                before = await write_working_tree(self._create_git_runner(), self.scratch, self.base)
                 with suppress(SetupFailed):  # the check reports that
                     await self.run_setup(rules)
-                after = await files_as_tree(self._git(), self.scratch, self.base)
-                for path, (old, new) in (await differences(self._git(), before, after)).items():
+                after = await write_working_tree(self._create_git_runner(), self.scratch, self.base)
+                for path, (old, new) in (await diff_tree_entries(self._create_git_runner(), before, after)).items():
                     set_up[path] = (set_up[path][0] if path in set_up and set_up[path][1] == old else old, new)
             for lock in changes.locks:  # it is part of the work now, also if the setup has written it
                 set_up.pop(lock.path, None)
@@ -223,38 +248,42 @@ class GitWorkspace:
             self._records.write(self.record)
         return True
 
-    async def export(self, commit: str, ref: str) -> None:
-        """Bring a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
-        with self._explained("cannot be saved"):
-            await transfer(self._git(), self._source, {ref: commit})
+    async def export_commit(self, commit: str, ref: str) -> None:
+        """Transfer a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
+        with self._wrap_errors("cannot be saved"):
+            await transfer_commits(self._create_git_runner(), self._source, {ref: commit})
 
     async def save(self) -> SavedWork:
         """Put everything on refs of the user's repository; see ``Workspace.save``."""
         if self.record.start is None:
             raise RepositoryError(f"the workspace {self.folder} belongs to no attempt, so it has nothing to save")
-        with self._explained("cannot be saved"):
-            saved = await Saver(self._git(), self._source, self.record, self.record.start).save()
+        with self._wrap_errors("cannot be saved"):
+            saved = await WorkspaceSaver(self._create_git_runner(), self._source, self.record, self.record.start).save()
         if not self._records.is_live(self.folder):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
-        return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
+        return replace(saved, rewritten=self._read_modification_times(self._resumed_files) != self._resumed_files)
 
     def note_submission(self, saved: SavedWork, commit: str) -> None:
-        """See ``Workspace.note_submission``."""
-        with self._explained("cannot be saved"):
+        """Record the submission that was published from this workspace."""
+        with self._wrap_errors("cannot be saved"):
             if self._records.is_live(self.folder):
-                self.record = replace(self.record, submitted=Submitted(commit, saved.head, saved.snapshot, saved.tree))
+                self.record = replace(
+                    self.record, submitted=SubmissionRecord(commit, saved.head, saved.snapshot, saved.tree)
+                )
                 self._records.write(self.record)
 
     async def remove(self) -> None:
-        """Delete the workspace; see ``Workspace.remove``."""
+        """Delete the workspace, its refs and its record."""
         if self._is_removed:  # the folder may belong to a newer workspace by now
             return
-        with self.held, self._explained("cannot be deleted"):
+        with self.held, self._wrap_errors("cannot be deleted"):
             self._records.begin_removal(self.folder)
-            await delete(self.folder, self.scratch)
+            await delete_folders(self.folder, self.scratch)
             if left := [path for path in (self.folder, self.scratch) if os.path.lexists(path)]:
                 raise RepositoryError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
-            await self._source.git("update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.refs))
+            await self._source.git(
+                "update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.pin_refs)
+            )
             self._records.end_removal(self.folder)
             self._is_removed = True
 
@@ -265,43 +294,47 @@ class GitWorkspace:
 
     # --- making it ----------------------------------------------------------------------------------------------------
 
-    async def create(self, earlier: Earlier | None = None) -> None:
-        """Make the folder and the repository, and check out the base."""
+    async def create(self, earlier: EarlierWork | None = None) -> None:
+        """Create the folder and its private repository, and check out the base."""
         commits = (self.base, *([earlier.commit] if earlier else []))
-        with self._explained("cannot be made"):
+        with self._wrap_errors("cannot be made"):
             self._records.write(self.record)
-            reserved = ports.reserve()
+            reserved = ports.reserve_port_range()
             self.held.callback(reserved.release)
             self._port_variables = reserved.variables
-            pins = "".join(f"update {ref} {commit}\n" for ref, commit in zip(self.record.refs, commits, strict=False))
+            pins = "".join(
+                f"update {ref} {commit}\n" for ref, commit in zip(self.record.pin_refs, commits, strict=False)
+            )
             await self._source.git("update-ref", "--stdin", send=pins)
-            await self._source.fetch_missing(self.base)
+            await self._source.fetch_missing_blobs(self.base)
             for folder in (self.folder, self.scratch):
                 folder.mkdir(parents=True, exist_ok=True)
             private.create(self.folder / ".git", self._source, self.base)
             self._home.configure_workspace(self.folder, self._agent)
-            git = self._git(downloads=True)
-            await private.check_out(git, self.base)
+            git = self._create_git_runner(downloads=True)
+            await private.check_out_detached(git, self.base)
             await includes.copy_hooks(git, self._source)
-            await includes.copy_included(git, self._source)
+            await includes.copy_included_files(git, self._source)
             await check_out_submodules(git, self._source)
 
     async def prepare(self, rules: TaskRules) -> None:
         """Run the user's post-checkout hook, as `git worktree add` would, and then the setup command."""
-        if hook := self._post_checkout_hook():
-            words = includes.hook_command(hook, "0" * len(self.base), self.base, "1")
+        if hook := self._find_post_checkout_hook():
+            words = includes.build_hook_command(hook, "0" * len(self.base), self.base, "1")
             await self.run_step("the repository's post-checkout hook", words)
         await self.run_setup(rules)
-        self.replaced_settings = await agent_settings.apply(self.folder, self._source)
+        self.replaced_settings = await agent_settings.apply_agent_settings(self.folder, self._source)
 
-    async def start_attempt(self, task: str, earlier: Earlier | None, rules: TaskRules) -> None:
+    async def start_attempt(self, task: str, earlier: EarlierWork | None, rules: TaskRules) -> None:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
-        with self._explained("cannot be made"):
-            resumed, tree = await self._resume(self._git(downloads=True), earlier)
+        with self._wrap_errors("cannot be made"):
+            resumed, tree = await self._resume_earlier_work(self._create_git_runner(downloads=True), earlier)
             if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
-                changes = await dependency_changes(self._git(), self.base, tree, _commands(rules))
+                changes = await find_dependency_changes(
+                    self._create_git_runner(), self.base, tree, _join_project_commands(rules)
+                )
                 with suppress(SetupFailed):
-                    await update_lock_files(self, changes, _commands(rules))
+                    await update_lock_files(self, changes, _join_project_commands(rules))
             try:
                 await self.prepare(rules)
             except SetupFailed:
@@ -311,81 +344,95 @@ class GitWorkspace:
                 await self.checkout(self.base)
                 await self.prepare(rules)
                 await self.checkout(self.base)
-                resumed, tree = await self._resume(self._git(), earlier)
+                resumed, tree = await self._resume_earlier_work(self._create_git_runner(), earlier)
             set_up = {}
-            if rules.setup or self.replaced_settings or self._post_checkout_hook():
-                git = self._git()
-                set_up = await differences(git, tree, await files_as_tree(git, self.scratch, self.base))
+            if rules.setup or self.replaced_settings or self._find_post_checkout_hook():
+                git = self._create_git_runner()
+                set_up = await diff_tree_entries(git, tree, await write_working_tree(git, self.scratch, self.base))
             if resumed:
-                self._resumed_files = self._times_written(await differences(self._git(), self.base, tree))
+                self._resumed_files = self._read_modification_times(
+                    await diff_tree_entries(self._create_git_runner(), self.base, tree)
+                )
             known = tuple(sorted(set(self._source.refs.values())))
-            ignored = await ignored_sources(self._git())
-            start = Start(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000, ignored)
+            ignored = await list_ignored_sources(self._create_git_runner())
+            start = AttemptStartState(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000, ignored)
             self.record = replace(self.record, start=start)
             self._records.write(self.record)
 
-    async def _resume(self, git: Git, earlier: Earlier | None) -> tuple[ResumedWork | None, str]:
-        """What was resumed, and the files after that as a tree."""
+    async def _resume_earlier_work(self, git: Git, earlier: EarlierWork | None) -> tuple[ResumedWork | None, str]:
+        """Merge in the earlier work, if there is any. Return what was resumed, and the tree of the resulting files."""
         if earlier is None:
             return None, await self._source.git("rev-parse", f"{self.base}^{{tree}}")
-        resumed = await resume(git, earlier)
+        resumed = await resume_earlier_work(git, earlier)
         await check_out_submodules(git, self._source)
-        return resumed, await files_as_tree(git, self.scratch, self.base)
+        return resumed, await write_working_tree(git, self.scratch, self.base)
 
-    def _times_written(self, paths: Iterable[str]) -> dict[str, int | None]:
-        """The modification time of each file; None for one that does not exist."""
+    def _read_modification_times(self, paths: Iterable[str]) -> dict[str, int | None]:
+        """Return the modification time of each file, or None for one that does not exist."""
         times: dict[str, int | None] = dict.fromkeys(paths)
         for path in times:
             with suppress(OSError):
                 times[path] = (self.folder / path).lstat().st_mtime_ns
         return times
 
-    def _post_checkout_hook(self) -> Path | None:
-        hook = self.folder / (private.hooks_in_checkout(self._source) or ".git/hooks") / "post-checkout"
+    def _find_post_checkout_hook(self) -> Path | None:
+        hook = self.folder / (private.find_hooks_in_checkout(self._source) or ".git/hooks") / "post-checkout"
         return hook if os.access(hook, os.X_OK) else None
 
     async def run_step(self, what: str, words: Sequence[str]) -> None:
-        """Run a command that prepares the workspace. Raises SetupFailed, whose text begins with ``what``."""
-        with self._explained("cannot be made"):
-            output = self._log()
-            ended = await self._run(self.command(words, is_hook=True), output)
+        """Run a command that prepares the workspace.
+
+        If it fails, raise ``SetupFailed`` with a message that begins with ``what``.
+        """
+        with self._wrap_errors("cannot be made"):
+            output = self._open_setup_log()
+            ended = await self._run_setup_command(self.command(words, is_hook=True), output)
             _raise_if_interrupted(what, ended, output)
             if not ended.succeeded:
-                raise SetupFailed(_failure(what, ended, output))
+                raise SetupFailed(_format_command_failure(what, ended, output))
 
-    def _log(self, on_line: Callable[[str], None] | None = None) -> OutputFile:
+    def _open_setup_log(self, on_line: Callable[[str], None] | None = None) -> OutputFile:
         append, self._has_log = self._has_log, True
         return OutputFile(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
 
-    async def _run(self, command: PreparedCommand, output: OutputFile) -> Exit:
+    async def _run_setup_command(self, command: PreparedCommand, output: OutputFile) -> CommandExit:
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
-        return await run_command(command, output=output, seconds=SETUP_SECONDS, clock=self._clock, pass_fds=held)
+        return await run_command(
+            command, output=output, seconds=SETUP_TIMEOUT_SECONDS, clock=self._clock, pass_fds=held
+        )
 
-    def _git(self, *, downloads: bool = False) -> Git:
-        """Git in the sandbox. A new workspace ``downloads`` files with credentials that it would otherwise hide."""
+    def _create_git_runner(self, *, downloads: bool = False) -> Git:
+        """Return a ``Git`` that runs in the sandbox.
+
+        With ``downloads``, it can use the credentials that the sandbox would otherwise hide.
+        """
         sandbox = replace(self._sandbox, downloads=downloads)
         if downloads and sandbox.mode is SandboxMode.STRICT:
             sandbox = replace(sandbox, mode=SandboxMode.PROTECT)
-        return Git(self.folder, sandbox.wrap(), author_variables(self.record.author))
+        return Git(self.folder, sandbox.wrap_command(), author_variables(self.record.author))
 
     @contextmanager
-    def _explained(self, what: str) -> Iterator[None]:
-        """Turn errors of the disk, and of a damaged ``cluster.toml``, into the error that callers expect."""
+    def _wrap_errors(self, what: str) -> Iterator[None]:
+        """Convert errors of the disk, and of a damaged ``cluster.toml``, into a ``RepositoryError``."""
         try:
             yield
         except (OSError, ValueError) as error:
-            why = "the disk is full; free some disk space" if getattr(error, "errno", None) in _FULL else error
+            why = (
+                "the disk is full; free some disk space"
+                if getattr(error, "errno", None) in _DISK_FULL_ERRNOS
+                else error
+            )
             raise RepositoryError(f"the workspace {self.folder} {what}: {why}") from None
 
 
-def _commands(rules: TaskRules) -> str:
+def _join_project_commands(rules: TaskRules) -> str:
     return f"{rules.setup or ''}\n{rules.check}"
 
 
-def _failure(what: str, ended: Exit, output: OutputFile) -> str:
+def _format_command_failure(what: str, ended: CommandExit, output: OutputFile) -> str:
     return f"{what} {ended} (all output: {output.path}):\n{output.tail() or 'it printed nothing'}"
 
 
-def _raise_if_interrupted(what: str, ended: Exit, output: OutputFile) -> None:
-    if cause := interruption(ended, output.raw_tail()):
-        raise SetupInterrupted(f"{_failure(what, ended, output)}\n{ADVICE[cause]}")
+def _raise_if_interrupted(what: str, ended: CommandExit, output: OutputFile) -> None:
+    if cause := detect_setup_interruption(ended, output.raw_tail()):
+        raise SetupInterrupted(f"{_format_command_failure(what, ended, output)}\n{ADVICE_BY_INTERRUPTION[cause]}")

@@ -1,11 +1,11 @@
-"""Whether the records that nodes hold agree with what callers saw. Pure: values in, findings out.
+"""Checks whether the records on the nodes agree with the responses that callers received. The functions are pure.
 
-Every proposal and every read has a place in the chain of its project. The question is whether answers match the chain,
-and whether its places respect real time. The check is exact, and linear but for the sorts. ``CHECKS`` has one function
-for each kind of violation.
+Every proposal and every read has a position in its project's chain of records. The responses must match the chain, and
+the positions must respect real time. The check is exact, and takes linear time apart from sorting.
+``VIOLATION_FINDERS`` has one function for each kind of violation.
 
-It cannot find errors in effects outside the cluster or in the order between projects, nor a wrong answer that all nodes
-give to all callers.
+It cannot find errors in effects outside the cluster or in the order between projects. Nor can it find a wrong response
+that all nodes give to all callers.
 """
 
 from __future__ import annotations
@@ -17,25 +17,33 @@ from itertools import chain, islice, pairwise
 from math import inf
 from typing import NamedTuple
 
-from cluster.chaos.checker.history import Attempt, Event, Intent, Read
-from cluster.chaos.checker.order import Operation, contradictions
-from cluster.chaos.checker.project import Conditions, Project, applied_intent, intent_of, is_judged_on_state
+from cluster.chaos.checker.history import Attempt, HistoryEvent, ProposalIdentity, Read
+from cluster.chaos.checker.order import TimedOperation, find_order_violations
+from cluster.chaos.checker.project import (
+    ProjectHistory,
+    RunConditions,
+    identify_attempt,
+    identify_record,
+    is_refused_on_state,
+)
 from swoosh import wal
 from swoosh.hlc import HLC
 from swoosh.proposal import RESERVED_KEYS
 from swoosh.settings import SETTINGS
-from swoosh.state import SERVED, regions_type
+from swoosh.state import SERVED_REGION_NAMES, get_regions_type
 from swoosh.wal import WalRecord
 
-VIOLATIONS_MAX = 20
-SKEW_MS_MAX = int(SETTINGS["max_skew_ms"].default)
+MAX_REPORTED_VIOLATIONS = 20
+DEFAULT_MAX_SKEW_MS = int(SETTINGS["max_skew_ms"].default)
 
-Dump = Mapping[str, bytes]
-"""What one node holds: {project: WAL records, one per line}. It may begin late, where a node cut its history."""
+NodeDump = Mapping[str, bytes]
+"""Maps each project to one node's WAL records, one per line. The oldest are missing if the node truncated its
+history.
+"""
 
 
-class Kind(StrEnum):
-    """Every kind of violation, and the promise it breaks."""
+class ViolationKind(StrEnum):
+    """Lists the kinds of consistency violation that the checker can find."""
 
     # What no chain may show, whatever callers were told.
     BROKEN_CHAIN = "broken chain"
@@ -66,9 +74,9 @@ class Kind(StrEnum):
 
 
 class Violation(NamedTuple):
-    """One contradiction."""
+    """Describes one consistency violation in a project."""
 
-    kind: Kind
+    kind: ViolationKind
     project: str
     text: str
 
@@ -76,28 +84,28 @@ class Violation(NamedTuple):
         return f"{self.project}: {self.kind}: {self.text}"
 
 
-class Findings(NamedTuple):
-    """The result of the check.
+class ConsistencyFindings(NamedTuple):
+    """Holds the result of the consistency check.
 
     Attributes:
-        violations: at most ``VIOLATIONS_MAX``, the first of every project first.
-        counts: what was compared: records, acknowledged, unknown, applied after all, reads, unverifiable.
+        violations: Lists at most ``MAX_REPORTED_VIOLATIONS``, project by project.
+        counts: Counts the compared items: records, acknowledged, unknown, unknown but applied, reads, and unverifiable.
     """
 
     violations: list[Violation]
     counts: Counter[str]
 
 
-def check(
-    history: Iterable[Event],
-    dumps: Mapping[str, Dump],
+def check_consistency(
+    history: Iterable[HistoryEvent],
+    dumps: Mapping[str, NodeDump],
     *,
     converged: bool = False,
-    skew_ms_max: int = SKEW_MS_MAX,
+    skew_ms_max: int = DEFAULT_MAX_SKEW_MS,
     unrecorded: frozenset[str] = frozenset(),
     doubled: bool = False,
     keys: Mapping[str, Mapping[int, str]] | None = None,
-) -> Findings:
+) -> ConsistencyFindings:
     """Compare what callers saw with what the nodes hold.
 
     Args:
@@ -109,133 +117,140 @@ def check(
         keys: by project and sequence number, the name that a record's key has in the history, if that is another. A
             key that is used again after its retention period needs a new name.
     """
-    conditions = Conditions(converged, skew_ms_max, unrecorded, doubled)
-    by_project: dict[str, list[Event]] = {project: [] for dump in dumps.values() for project in dump}
+    conditions = RunConditions(converged, skew_ms_max, unrecorded, doubled)
+    by_project: dict[str, list[HistoryEvent]] = {project: [] for dump in dumps.values() for project in dump}
     for event in history:
         by_project.setdefault(event.project, []).append(event)
     violations: list[Violation] = []
     counts: Counter[str] = Counter()
     for name, events in by_project.items():
         copies = {node: dump.get(name, b"").splitlines() for node, dump in dumps.items()}
-        project = Project(name, events, copies, conditions, (keys or {}).get(name))
-        violations += islice(_violations(project), VIOLATIONS_MAX)
-        counts.update(_counts(project))
-    return Findings(violations[:VIOLATIONS_MAX], counts)
+        project = ProjectHistory(name, events, copies, conditions, (keys or {}).get(name))
+        violations += islice(_find_violations(project), MAX_REPORTED_VIOLATIONS)
+        counts.update(_count_compared_items(project))
+    return ConsistencyFindings(violations[:MAX_REPORTED_VIOLATIONS], counts)
 
 
-def _violations(project: Project) -> Iterator[Violation]:
-    for kind, find in CHECKS.items():
-        if project.is_readable or kind is Kind.BROKEN_CHAIN:
+def _find_violations(project: ProjectHistory) -> Iterator[Violation]:
+    for kind, find in VIOLATION_FINDERS.items():
+        if project.is_readable or kind is ViolationKind.BROKEN_CHAIN:
             yield from (Violation(kind, project.name, text) for text in find(project))
 
 
-def _counts(project: Project) -> Counter[str]:
-    """The number of compared items, by kind."""
+def _count_compared_items(project: ProjectHistory) -> Counter[str]:
+    """Count the compared items by kind."""
     if not project.is_readable:
         return Counter()
-    acknowledged = {intent_of(attempt) for attempt in project.accepted}
-    unknown = project.possible - acknowledged
-    before_base = sum(hashed not in project.positions for hashed in project.seen) if project.chain.base else 0
+    acknowledged = {identify_attempt(attempt) for attempt in project.accepted}
+    unknown = project.possibly_applied_proposals - acknowledged
+    before_base = (
+        sum(hashed not in project.state_positions for hashed in project.observed_state_hashes)
+        if project.chain.base
+        else 0
+    )
     return Counter(
         {
             "records": len(project.chain.records),
             "acknowledged": len(acknowledged),
             "unknown": len(unknown),
             "unknown, and applied": sum(key in project.held for key, *_ in unknown),
-            "reads": len(project.reads),
-            "unverifiable": before_base + sum(map(project.is_cut_off, project.accepted)),
+            "reads": len(project.read_operations),
+            "unverifiable": before_base + sum(map(project.is_before_chain_start, project.accepted)),
         }
     )
 
 
-def _place(of: WalRecord | Attempt) -> tuple[int, str, str]:
+def _get_chain_position(of: WalRecord | Attempt) -> tuple[int, str, str]:
     return of.seq, of.state_pre_hash, of.state_post_hash
 
 
 # --- what the nodes may not disagree about ----------------------------------------------------------------------------
 
 
-def _broken_chain(project: Project) -> Iterator[str]:
+def _find_broken_chains(project: ProjectHistory) -> Iterator[str]:
     yield from (f"{node}: {error}" for node, error in project.broken.items())
 
 
-def _forked(project: Project) -> Iterator[str]:
-    held: dict[int, tuple[str, bytes]] = {}
+def _find_forked_chains(project: ProjectHistory) -> Iterator[str]:
+    first_by_seq: dict[int, tuple[str, bytes]] = {}
     for node, lines in project.whole.items():
-        for seq, line in enumerate(lines, start=_start(lines)):
-            other, known = held.setdefault(seq, (node, line))
+        for seq, line in enumerate(lines, start=_get_first_seq(lines)):
+            other, known = first_by_seq.setdefault(seq, (node, line))
             if line is not known and line != known:
-                ours, theirs = wal.decode(line).state_post_hash, wal.decode(known).state_post_hash
+                ours, theirs = wal.decode_wal_record(line).state_post_hash, wal.decode_wal_record(known).state_post_hash
                 yield f"seq {seq} leads to {ours} on {node}, to {theirs} on {other}"
                 break
 
 
-def _not_converged(project: Project) -> Iterator[str]:
-    ends = {node: _start(lines) - 1 + len(lines) for node, lines in project.whole.items()}
+def _find_unconverged_chains(project: ProjectHistory) -> Iterator[str]:
+    ends = {node: _get_first_seq(lines) - 1 + len(lines) for node, lines in project.whole.items()}
     if project.conditions.converged and len(set(ends.values())) > 1:
         yield f"all was quiet, and the chains end at {ends}"
 
 
-def _start(lines: list[bytes]) -> int:
-    return wal.decode(lines[0]).seq if lines else 1
+def _get_first_seq(lines: list[bytes]) -> int:
+    return wal.decode_wal_record(lines[0]).seq if lines else 1
 
 
 # --- what no chain may show, whatever callers were told ---------------------------------------------------------------
 
 
-def _applied_twice(project: Project) -> Iterator[str]:
+def _find_keys_applied_twice(project: ProjectHistory) -> Iterator[str]:
     for key, count in Counter(record.idem_key for record in project.chain.records).items():
         if count > 1:
             yield f"key {key} has {count} records"
 
 
-def _repeated_state(project: Project) -> Iterator[str]:
+def _find_repeated_states(project: ProjectHistory) -> Iterator[str]:
     reached = (record.state_post_hash for record in project.chain.records)
-    for state_hash, count in Counter(chain([project.chain.root], reached)).items():
+    for state_hash, count in Counter(chain([project.chain.initial_state_hash], reached)).items():
         if count > 1:
             yield f"{state_hash} is reached {count} times"
 
 
-def _ahead_of_time(project: Project) -> Iterator[str]:
+def _find_future_timestamps(project: ProjectHistory) -> Iterator[str]:
     for record in project.chain.records:
         ahead = HLC.parse(record.hlc).ms - record.timestamp // 1000
         if ahead > project.conditions.skew_ms_max:
             yield f"seq {record.seq} has an hlc {ahead} ms ahead of the leader that stamped it"
 
 
-def _guard_failed(project: Project) -> Iterator[str]:
+def _find_failed_guards(project: ProjectHistory) -> Iterator[str]:
     for record in project.chain.records:
         failed = [outcome.name for outcome in record.guard_outcomes if not outcome.ok]
         if failed:
             yield f"seq {record.seq}, {record.transition_name}, failed {', '.join(failed)}"
 
 
-def _time_ran_back(project: Project) -> Iterator[str]:
+def _find_time_regressions(project: ProjectHistory) -> Iterator[str]:
     for before, after in pairwise(project.chain.records):
-        if _moment(after) <= _moment(before):
-            yield f"seq {after.seq} has {_moment(after)} after {_moment(before)}"
+        if _get_ordering_key(after) <= _get_ordering_key(before):
+            yield f"seq {after.seq} has {_get_ordering_key(after)} after {_get_ordering_key(before)}"
 
 
-def _moment(record: WalRecord) -> tuple[HLC, str, str]:
+def _get_ordering_key(record: WalRecord) -> tuple[HLC, str, str]:
     return HLC.parse(record.hlc), record.signer, record.idem_key
 
 
-def _epoch_skipped(project: Project) -> Iterator[str]:
-    """A transition moves its own region on by one. Others that the chart lists may move by one, and none by more."""
+def _find_skipped_epochs(project: ProjectHistory) -> Iterator[str]:
+    """Find records that advance an epoch wrongly.
+
+    A transition must advance its own region's epoch by one, and any other region's by at most one.
+    """
     for before, after in pairwise(project.chain.records):
-        own = SERVED[regions_type(after.project)][after.region]
+        own = SERVED_REGION_NAMES[get_regions_type(after.project)][after.region]
         for region in {*before.epochs, *after.epochs}:
             step = after.epochs.get(region, 0) - before.epochs.get(region, 0)
             if step not in ((1,) if region == own else (0, 1)):
                 yield f"seq {after.seq}, {after.transition_name}, moved {region} by {step}"
 
 
-def _unseen(project: Project) -> Iterator[str]:
-    """A step that rests on a region must be the next one there after what its caller saw."""
+def _find_stale_region_writes(project: ProjectHistory) -> Iterator[str]:
+    """Find accepted steps that depend on a region but do not directly follow the epoch that their caller saw."""
     for attempt in project.accepted:
         record = project.held.get(attempt.key)
         if record is not None and attempt.saw is not None:
-            epoch = record.epochs[SERVED[regions_type(record.project)][record.region]]
+            epoch = record.epochs[SERVED_REGION_NAMES[get_regions_type(record.project)][record.region]]
             if epoch != attempt.saw + 1:
                 yield f"{attempt.key} made step {epoch} of {record.region}, its caller had seen {attempt.saw}"
 
@@ -243,138 +258,150 @@ def _unseen(project: Project) -> Iterator[str]:
 # --- what callers were told, and the chain contradicts ----------------------------------------------------------------
 
 
-def _lost(project: Project) -> Iterator[str]:
+def _find_lost_writes(project: ProjectHistory) -> Iterator[str]:
     for attempt in project.accepted:
-        if attempt.key not in project.held and not project.is_cut_off(attempt):
+        if attempt.key not in project.held and not project.is_before_chain_start(attempt):
             yield f"{attempt.key} at seq {attempt.seq}, {attempt.state_post_hash}, by {attempt.node}"
 
 
-def _otherwise(project: Project) -> Iterator[str]:
+def _find_mismatched_acknowledgements(project: ProjectHistory) -> Iterator[str]:
     for attempt in project.accepted:
         record = project.held.get(attempt.key)
         if record is None:
             continue
-        if _place(record) != _place(attempt):
-            yield f"{attempt.key} was told {_place(attempt)}, the chain has {_place(record)}"
-        elif applied_intent(record) != intent_of(attempt):
+        if _get_chain_position(record) != _get_chain_position(attempt):
+            yield f"{attempt.key} was told {_get_chain_position(attempt)}, the chain has {_get_chain_position(record)}"
+        elif identify_record(record) != identify_attempt(attempt):
             yield f"{attempt.key} was told of {record.transition_name}, asked under the same key"
 
 
-def _forked_answers(project: Project) -> Iterator[str]:
-    """Acknowledgements that contradict each other, whatever the chain holds."""
+def _find_conflicting_acknowledgements(project: ProjectHistory) -> Iterator[str]:
+    """Find acknowledgements that contradict each other, regardless of the chain."""
     places: dict[str, tuple[int, str, str]] = {}
     followers: dict[str, str] = {}
     for attempt in project.accepted:
-        place = places.setdefault(attempt.key, _place(attempt))
-        if place != _place(attempt):
-            yield f"{attempt.key} was told {place} and {_place(attempt)}"
+        place = places.setdefault(attempt.key, _get_chain_position(attempt))
+        if place != _get_chain_position(attempt):
+            yield f"{attempt.key} was told {place} and {_get_chain_position(attempt)}"
         first = followers.setdefault(attempt.state_pre_hash, attempt.key)
         if first != attempt.key:
             yield f"{first} and {attempt.key} both follow {attempt.state_pre_hash}"
 
 
-def _applied_refused(project: Project) -> Iterator[str]:
-    """A caller that repeats an acknowledged proposal must get the same answer, not a verdict on a later state."""
-    first_end: dict[Intent, float] = {}
+def _find_refusals_after_acknowledgement(project: ProjectHistory) -> Iterator[str]:
+    """Find retries of an acknowledged proposal that were refused.
+
+    A retry must get the original response, and must not be judged on a later state.
+    """
+    first_end: dict[ProposalIdentity, float] = {}
     for attempt in project.accepted:
-        first_end[intent_of(attempt)] = min(attempt.end, first_end.get(intent_of(attempt), inf))
+        first_end[identify_attempt(attempt)] = min(attempt.end, first_end.get(identify_attempt(attempt), inf))
     for attempt in project.attempts:
-        if is_judged_on_state(attempt) and attempt.start > first_end.get(intent_of(attempt), inf):
+        if is_refused_on_state(attempt) and attempt.start > first_end.get(identify_attempt(attempt), inf):
             yield f"{attempt.key} was acknowledged, then answered {attempt.code}"
 
 
-def _refused_applied(project: Project) -> Iterator[str]:
-    refused = project.asked - project.possible
+def _find_applied_despite_refusal(project: ProjectHistory) -> Iterator[str]:
+    refused = project.all_proposals - project.possibly_applied_proposals
     for record in project.chain.records:
-        if applied_intent(record) in refused:
+        if identify_record(record) in refused:
             yield f"{record.idem_key} at seq {record.seq}"
 
 
-def _unasked(project: Project) -> Iterator[str]:
+def _find_unrequested_records(project: ProjectHistory) -> Iterator[str]:
     for record in project.chain.records:
         made_by_nodes = record.idem_key.startswith(RESERVED_KEYS)
         unrecorded = made_by_nodes or record.transition_name in project.conditions.unrecorded
-        if not unrecorded and applied_intent(record) not in project.asked:
+        if not unrecorded and identify_record(record) not in project.all_proposals:
             yield f"{record.idem_key}, {record.transition_name} at seq {record.seq}"
 
 
-def _never_was(project: Project) -> Iterator[str]:
+def _find_reads_of_unknown_states(project: ProjectHistory) -> Iterator[str]:
     if not project.chain.base:
-        yield from (f"{hashed} was read" for hashed in sorted(set(project.seen) - project.positions.keys()))
+        yield from (
+            f"{hashed} was read"
+            for hashed in sorted(set(project.observed_state_hashes) - project.state_positions.keys())
+        )
 
 
 # --- what does not respect real time ----------------------------------------------------------------------------------
 
 
-def _out_of_order(project: Project) -> Iterator[str]:
-    yield from (_told(*pair) for pair in project.misplaced if not pair[0].is_read and not pair[1].is_read)
+def _find_out_of_order_writes(project: ProjectHistory) -> Iterator[str]:
+    yield from (
+        _describe_order_violation(*pair)
+        for pair in project.misordered_pairs
+        if not pair[0].is_read and not pair[1].is_read
+    )
 
 
-def _future_read(project: Project) -> Iterator[str]:
-    yield from (_told(*pair) for pair in project.misplaced if not pair[0].is_read and pair[1].is_read)
+def _find_future_reads(project: ProjectHistory) -> Iterator[str]:
+    yield from (
+        _describe_order_violation(*pair) for pair in project.misordered_pairs if not pair[0].is_read and pair[1].is_read
+    )
 
 
-def _stale_read(project: Project) -> Iterator[str]:
-    yield from (_told(*pair) for pair in project.misplaced if pair[0].is_read)
+def _find_stale_reads(project: ProjectHistory) -> Iterator[str]:
+    yield from (_describe_order_violation(*pair) for pair in project.misordered_pairs if pair[0].is_read)
 
 
-def _told(later: Operation, earlier: Operation) -> str:
+def _describe_order_violation(later: TimedOperation, earlier: TimedOperation) -> str:
     return f"{later.name} at {later.position} began after {earlier.name} at {earlier.position} was over"
 
 
-def _node_went_back(project: Project) -> Iterator[str]:
-    """The states that each node returned must never go back."""
-    groups: dict[str, list[Operation]] = {}
+def _find_node_regressions(project: ProjectHistory) -> Iterator[str]:
+    """Find reads in which a node returned an older state than it had returned before."""
+    groups: dict[str, list[TimedOperation]] = {}
     for event in project.events:
-        if isinstance(event, Read) and event.state_hash in project.positions:
-            position = project.positions[event.state_hash]
-            operation = Operation(event.start, event.end, position, True, f"read on {event.node}")
+        if isinstance(event, Read) and event.state_hash in project.state_positions:
+            position = project.state_positions[event.state_hash]
+            operation = TimedOperation(event.start, event.end, position, True, f"read on {event.node}")
             groups.setdefault(event.node, []).append(operation)
-    yield from _went_back(groups)
+    yield from _find_regressing_reads(groups)
 
 
-def _session_went_back(project: Project) -> Iterator[str]:
-    """The states that each session read or produced must never go back."""
-    groups: dict[str, list[Operation]] = {}
+def _find_session_regressions(project: ProjectHistory) -> Iterator[str]:
+    """Find reads in which a session got an older state than it had read or written before."""
+    groups: dict[str, list[TimedOperation]] = {}
     for event in project.events:
         is_read = isinstance(event, Read)
         hashed = event.state_hash if isinstance(event, Read) else event.state_post_hash
-        if event.session and hashed in project.positions:
+        if event.session and hashed in project.state_positions:
             name = f"{'read' if is_read else 'write'} of {event.session} on {event.node}"
-            operation = Operation(event.start, event.end, project.positions[hashed], is_read, name)
+            operation = TimedOperation(event.start, event.end, project.state_positions[hashed], is_read, name)
             groups.setdefault(event.session, []).append(operation)
-    yield from _went_back(groups)
+    yield from _find_regressing_reads(groups)
 
 
-def _went_back(groups: Mapping[str, list[Operation]]) -> Iterator[str]:
+def _find_regressing_reads(groups: Mapping[str, list[TimedOperation]]) -> Iterator[str]:
     for operations in groups.values():
-        for later, earlier in contradictions(operations):
+        for later, earlier in find_order_violations(operations):
             if later.is_read:
                 yield f"{later.name} at {later.position} after {earlier.name} at {earlier.position}"
 
 
-CHECKS: dict[Kind, Callable[[Project], Iterator[str]]] = {
-    Kind.BROKEN_CHAIN: _broken_chain,
-    Kind.FORKED: _forked,
-    Kind.NOT_CONVERGED: _not_converged,
-    Kind.APPLIED_TWICE: _applied_twice,
-    Kind.REPEATED_STATE: _repeated_state,
-    Kind.AHEAD_OF_TIME: _ahead_of_time,
-    Kind.GUARD_FAILED: _guard_failed,
-    Kind.UNSEEN: _unseen,
-    Kind.TIME_RAN_BACK: _time_ran_back,
-    Kind.EPOCH_SKIPPED: _epoch_skipped,
-    Kind.LOST: _lost,
-    Kind.OTHERWISE: _otherwise,
-    Kind.FORKED_ANSWERS: _forked_answers,
-    Kind.APPLIED_REFUSED: _applied_refused,
-    Kind.REFUSED_APPLIED: _refused_applied,
-    Kind.UNASKED: _unasked,
-    Kind.NEVER_WAS: _never_was,
-    Kind.OUT_OF_ORDER: _out_of_order,
-    Kind.FUTURE_READ: _future_read,
-    Kind.STALE_READ: _stale_read,
-    Kind.NODE_WENT_BACK: _node_went_back,
-    Kind.SESSION_WENT_BACK: _session_went_back,
+VIOLATION_FINDERS: dict[ViolationKind, Callable[[ProjectHistory], Iterator[str]]] = {
+    ViolationKind.BROKEN_CHAIN: _find_broken_chains,
+    ViolationKind.FORKED: _find_forked_chains,
+    ViolationKind.NOT_CONVERGED: _find_unconverged_chains,
+    ViolationKind.APPLIED_TWICE: _find_keys_applied_twice,
+    ViolationKind.REPEATED_STATE: _find_repeated_states,
+    ViolationKind.AHEAD_OF_TIME: _find_future_timestamps,
+    ViolationKind.GUARD_FAILED: _find_failed_guards,
+    ViolationKind.UNSEEN: _find_stale_region_writes,
+    ViolationKind.TIME_RAN_BACK: _find_time_regressions,
+    ViolationKind.EPOCH_SKIPPED: _find_skipped_epochs,
+    ViolationKind.LOST: _find_lost_writes,
+    ViolationKind.OTHERWISE: _find_mismatched_acknowledgements,
+    ViolationKind.FORKED_ANSWERS: _find_conflicting_acknowledgements,
+    ViolationKind.APPLIED_REFUSED: _find_refusals_after_acknowledgement,
+    ViolationKind.REFUSED_APPLIED: _find_applied_despite_refusal,
+    ViolationKind.UNASKED: _find_unrequested_records,
+    ViolationKind.NEVER_WAS: _find_reads_of_unknown_states,
+    ViolationKind.OUT_OF_ORDER: _find_out_of_order_writes,
+    ViolationKind.FUTURE_READ: _find_future_reads,
+    ViolationKind.STALE_READ: _find_stale_reads,
+    ViolationKind.NODE_WENT_BACK: _find_node_regressions,
+    ViolationKind.SESSION_WENT_BACK: _find_session_regressions,
 }
-"""What is wrong with a project, by kind."""
+"""Maps each kind of violation to the function that finds it in a project."""

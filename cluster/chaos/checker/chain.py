@@ -1,4 +1,4 @@
-"""The records of one project as several nodes hold them, and the one chain they make together."""
+"""Merges the copies of one project's records from several nodes into a single chain."""
 
 from __future__ import annotations
 
@@ -6,69 +6,73 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from swoosh import wal
-from swoosh.errors import Corrupt
-from swoosh.state import GENESIS_HASH
+from swoosh.errors import CorruptDataError
+from swoosh.state import EMPTY_PROJECT_STATE_HASH
 from swoosh.wal import WalRecord
 
-Copies = Mapping[str, list[bytes]]
-"""What each node holds of a project: its WAL records, encoded. They may begin late, where a node cut its history."""
+RecordsByNode = Mapping[str, list[bytes]]
+"""Maps each node to its encoded WAL records of a project. The oldest are missing if the node truncated its history."""
 
 
-class Chain(NamedTuple):
-    """One order. ``base`` is how many records before the first are no longer held by any node."""
+class RecordChain(NamedTuple):
+    """Holds a project's records in order. ``base`` is the number of earlier records that no node stores any more."""
 
     base: int
     records: list[WalRecord]
 
     @property
-    def root(self) -> str:
-        """The state before the first record."""
-        return self.records[0].state_pre_hash if self.records else GENESIS_HASH
+    def initial_state_hash(self) -> str:
+        """Return the hash of the state before the first record."""
+        return self.records[0].state_pre_hash if self.records else EMPTY_PROJECT_STATE_HASH
 
 
-def whole_copies(copies: Copies) -> tuple[dict[str, list[bytes]], dict[str, str]]:
-    """By node: the copies that are each one chain without a gap, and what is wrong with the others."""
+def split_intact_and_broken(copies: RecordsByNode) -> tuple[dict[str, list[bytes]], dict[str, str]]:
+    """Return two dictionaries by node: the copies that form a chain without gaps, and the errors of the other
+    copies.
+    """
     whole: dict[str, list[bytes]] = {}
     broken: dict[str, str] = {}
     for node, lines in copies.items():
         if not any(lines == known for known in whole.values()):
             try:
-                _check_links(lines)
-            except Corrupt as error:
+                _check_hash_chain(lines)
+            except CorruptDataError as error:
                 broken[node] = str(error)
                 continue
         whole[node] = lines
     return whole, broken
 
 
-def _check_links(lines: list[bytes]) -> None:
-    records = [wal.decode(line) for line in lines]
+def _check_hash_chain(lines: list[bytes]) -> None:
+    records = [wal.decode_wal_record(line) for line in lines]
     if not records:
         return
     start = records[0].seq
     wal.check_chain(lines, prev_record_hash=records[0].prev_record_hash if start > 1 else "")
     for number, record in enumerate(records, start=start):
         if record.seq != number:
-            raise Corrupt(f"record {number} has seq {record.seq}")
+            raise CorruptDataError(f"record {number} has seq {record.seq}")
 
 
-def merge(copies: list[list[bytes]]) -> Chain:
-    """The longest chain, preceded by the older records that only other nodes still hold."""
-    runs = [[wal.decode(line) for line in lines] for lines in _distinct(copies) if lines]
+def merge_record_copies(copies: list[list[bytes]]) -> RecordChain:
+    """Return the longest chain, preceded by the older records that only other nodes still store."""
+    runs = [[wal.decode_wal_record(line) for line in lines] for lines in _deduplicate_copies(copies) if lines]
     if not runs:
-        return Chain(0, [])
+        return RecordChain(0, [])
     chain = max(runs, key=lambda run: run[-1].seq)
     while chain[0].seq > 1:
-        earlier = [run for run in runs if run[0].seq < chain[0].seq <= run[-1].seq + 1 and _meets(run, chain)]
+        earlier = [
+            run for run in runs if run[0].seq < chain[0].seq <= run[-1].seq + 1 and _connects_to_chain(run, chain)
+        ]
         if not earlier:
             break
         longest = min(earlier, key=lambda run: run[0].seq)
         chain = longest[: chain[0].seq - longest[0].seq] + chain
-    return Chain(chain[0].seq - 1, chain)
+    return RecordChain(chain[0].seq - 1, chain)
 
 
-def _distinct(copies: list[list[bytes]]) -> list[list[bytes]]:
-    """The copies without duplicates, so that equal copies are decoded only once."""
+def _deduplicate_copies(copies: list[list[bytes]]) -> list[list[bytes]]:
+    """Remove duplicate copies, so that equal copies are decoded only once."""
     found: list[list[bytes]] = []
     for lines in copies:
         if lines not in found:
@@ -76,5 +80,5 @@ def _distinct(copies: list[list[bytes]]) -> list[list[bytes]]:
     return found
 
 
-def _meets(run: list[WalRecord], chain: list[WalRecord]) -> bool:
+def _connects_to_chain(run: list[WalRecord], chain: list[WalRecord]) -> bool:
     return run[chain[0].seq - 1 - run[0].seq].state_post_hash == chain[0].state_pre_hash

@@ -1,7 +1,7 @@
-"""The history of a run as callers saw it: every proposal with its answer, and every read.
+"""Defines the history of a run as callers saw it: every proposal with its response, and every read.
 
-An attempt that was never answered, or answered with "unknown", may have been applied or not; both are right. It must
-never be counted as a failure, and never as a success either.
+An attempt that got no response, or the response "unknown", may or may not have been applied, and both are correct. It
+must never be counted as a failure or as a success.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from enum import StrEnum
 import msgspec
 
 
-class Verdict(StrEnum):
-    """The answer to one attempt."""
+class ProposalVerdict(StrEnum):
+    """Classifies the response to one attempt to send a proposal."""
 
     ACCEPTED = "accepted"
     REFUSED = "refused"
@@ -23,7 +23,10 @@ class Verdict(StrEnum):
 
 
 class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
-    """One proposal sent once. Times are seconds of one monotonic clock. Hashes are those the answer carried."""
+    """Records one sending of a proposal.
+
+    Times are in seconds on one monotonic clock. The hashes come from the response.
+    """
 
     project: str
     key: str
@@ -32,21 +35,23 @@ class Attempt(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     node: str
     start: float
     end: float
-    verdict: Verdict
+    verdict: ProposalVerdict
     code: str = ""
     state_pre_hash: str = ""
     state_post_hash: str = ""
     seq: int = 0
     head: str = ""
-    """The state a refusal was judged on."""
+    """Holds the hash of the state on which a refusal was decided."""
     session: str = ""
-    """The session whose later reads may not be older than this; empty for none."""
+    """Names the session whose later reads must not be older than this attempt. It is empty if there is none."""
     saw: int | None = None
-    """The epoch of the transition's region that the caller had seen, if it named that region and not HEAD."""
+    """Holds the epoch of the transition's region that the caller had seen, if the caller named that region instead
+    of HEAD.
+    """
 
 
 class Read(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
-    """A read of a project's state hash: linearizable, or at most ``staleness`` seconds old."""
+    """Records a read of a project's state hash. The read is linearizable, or at most ``staleness`` seconds old."""
 
     project: str
     node: str
@@ -57,19 +62,19 @@ class Read(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     session: str = ""
 
 
-Event = Attempt | Read
-Intent = tuple[str, str, str]
-"""Key, transition and hash of the inputs: what makes two attempts the same operation."""
+HistoryEvent = Attempt | Read
+ProposalIdentity = tuple[str, str, str]
+"""Holds the key, the transition and the hash of the inputs. Two attempts with equal values are the same operation."""
 
 
-def tally(history: Iterable[Event]) -> Counter[str]:
-    """The number of attempts by verdict, and of refusals by code."""
-    found: Counter[str] = Counter()
+def count_outcomes(history: Iterable[HistoryEvent]) -> Counter[str]:
+    """Count the reads, the attempts by verdict, and the refusals by code."""
+    counts: Counter[str] = Counter()
     for event in history:
         if isinstance(event, Read):
-            found["reads"] += 1
+            counts["reads"] += 1
         else:
-            found[event.verdict] += 1
-            if event.verdict is Verdict.REFUSED:
-                found[event.code] += 1
-    return found
+            counts[event.verdict] += 1
+            if event.verdict is ProposalVerdict.REFUSED:
+                counts[event.code] += 1
+    return counts

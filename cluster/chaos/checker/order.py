@@ -11,10 +11,13 @@ from math import inf
 from typing import NamedTuple
 
 
-class Operation(NamedTuple):
-    """Something with a place in the order, and the time in which it took effect. ``end`` is infinite if unknown.
+class TimedOperation(NamedTuple):
+    """Holds an operation's position in the order, and the interval in which it took effect.
 
-    A write at position p makes state p; a read at p saw it. A read that may be old began that much earlier.
+    An unknown ``end`` is infinite.
+
+    A write at position p produces state p, and a read at p saw that state. The start of a read that may be stale is
+    moved back by the allowed staleness.
     """
 
     start: float
@@ -24,13 +27,13 @@ class Operation(NamedTuple):
     name: str = ""
 
 
-def contradictions(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
-    """(later, earlier) pairs: ``earlier`` was over before ``later`` began, and comes after it in the order.
+def find_order_violations(operations: Sequence[TimedOperation]) -> Iterator[tuple[TimedOperation, TimedOperation]]:
+    """Yield each pair (later, earlier) where ``earlier`` ended before ``later`` began, but follows it in the order.
 
-    There is none exactly if some order of all operations respects both real time and the positions.
+    There is no such pair exactly if some order of all operations respects both real time and the positions.
     """
     by_end = sorted(operations, key=lambda operation: operation.end)
-    written = read = Operation(-inf, -inf, -1, True)
+    written = read = TimedOperation(-inf, -inf, -1, True)
     over = 0
     for operation in sorted(operations, key=lambda operation: operation.start):
         while over < len(by_end) and by_end[over].end < operation.start:

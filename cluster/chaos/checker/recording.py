@@ -1,6 +1,6 @@
-"""The data of a run for the checker: the history and the records of the nodes, both also on disk.
+"""Collects the callers' history and the nodes' records for the checker, and stores both on disk.
 
-Nothing is judged here (see history.py), so a bad run can be judged again.
+Nothing is judged here (see history.py), so a failed run can be judged again.
 """
 
 from __future__ import annotations
@@ -13,29 +13,29 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.chaos.checker.agreement import Dump
-from cluster.chaos.checker.history import Event
+from cluster.chaos.checker.agreement import NodeDump
+from cluster.chaos.checker.history import HistoryEvent
 from swoosh.client.transport import HttpTransport
 
-PAGE = 1_000
+RECORDS_PER_PAGE = 1_000
 
 
-class _Removed(Exception):
-    """The records before ``first_seq`` were removed."""
+class _RecordsRemovedError(Exception):
+    """Signals that the records before ``first_seq`` were removed."""
 
     def __init__(self, first_seq: int) -> None:
         self.first_seq = first_seq
 
 
-class Journal:
-    """The history so far. With a ``path`` it is also on disk, as one JSON line for each event."""
+class HistoryJournal:
+    """Collects the history of a run. With a ``path``, it also writes each event to that file as a line of JSON."""
 
     def __init__(self, path: Path | None = None) -> None:
-        self.events: list[Event] = []
+        self.events: list[HistoryEvent] = []
         self._file = path.open("ab") if path else None
 
-    def add(self, event: Event) -> None:
-        """Note what was asked and how it was answered. What was never answered is unknown, and noted as well."""
+    def add(self, event: HistoryEvent) -> None:
+        """Record a request and its response. A request without a response is recorded too, with an unknown outcome."""
         self.events.append(event)
         if self._file:
             self._file.write(msgspec.json.encode(event) + b"\n")
@@ -45,14 +45,14 @@ class Journal:
             self._file.close()
 
 
-def history(path: Path) -> list[Event]:
-    """What a journal has written."""
+def read_history(path: Path) -> list[HistoryEvent]:
+    """Read the events that a journal has written to the file."""
     with path.open("rb") as file:
-        return [msgspec.json.decode(line, type=Event) for line in file]
+        return [msgspec.json.decode(line, type=HistoryEvent) for line in file]
 
 
-def keep(dumps: Mapping[str, Dump], directory: Path) -> None:
-    """Write what each node holds: a file for each project. Nodes that hold the same share it."""
+def write_dumps(dumps: Mapping[str, NodeDump], directory: Path) -> None:
+    """Write each node's records to disk, with one file per project. Identical files are hard links to one copy."""
     directory.mkdir()
     written: dict[bytes, Path] = {}
     for node, dump in dumps.items():
@@ -66,26 +66,28 @@ def keep(dumps: Mapping[str, Dump], directory: Path) -> None:
                 written[lines] = file
 
 
-def kept(directory: Path) -> dict[str, Dump]:
-    """What `keep` has written."""
+def read_dumps(directory: Path) -> dict[str, NodeDump]:
+    """Read the records that ``write_dumps`` has written."""
     return {
         node.name: {project.name: project.read_bytes() for project in sorted(node.iterdir())}
         for node in sorted(directory.iterdir())
     }
 
 
-async def exported(
+async def fetch_node_records(
     endpoint: str, index: int, only: Sequence[str] | None = None, token: str | None = None
 ) -> dict[str, bytes]:
-    """The WAL of every project, or ``only`` of these, as one node holds it once it has applied ``index``. It
-    begins after the records that were removed."""
+    """Fetch the WAL of every project, or of those in ``only``, from one node once it has applied ``index``.
+
+    Each WAL begins after the records that were removed.
+    """
     transport = HttpTransport(bearer=token)
 
     async def get(path: str) -> bytes:
         headers = {"Accept": "application/x-ndjson, application/json"}
         reply = await transport.request("GET", endpoint + path, headers=headers, body=None, timeout=30)
         if reply.status == HTTPStatus.GONE:
-            raise _Removed(json.loads(reply.body)["first_seq"])
+            raise _RecordsRemovedError(json.loads(reply.body)["first_seq"])
         if reply.status != HTTPStatus.OK:
             raise ValueError(f"{endpoint}{path}: HTTP {reply.status}: {reply.body[:300]!r}")
         return reply.body
@@ -94,8 +96,8 @@ async def exported(
         pages, start = list[bytes](), 1
         while True:
             try:
-                page = await get(f"/wal?project={project}&from={start}&limit={PAGE}&consistency=local")
-            except _Removed as removed:  # the checker takes a chain that begins late, but none with a hole
+                page = await get(f"/wal?project={project}&from={start}&limit={RECORDS_PER_PAGE}&consistency=local")
+            except _RecordsRemovedError as removed:  # the checker takes a chain that begins late, but none with a hole
                 pages, start = [], removed.first_seq
                 continue
             if not page:

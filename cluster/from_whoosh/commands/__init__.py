@@ -1,1 +1,1 @@
-"""The commands of an operator who replaces WHOOSH."""
+"""Contains the commands for an operator who replaces WHOOSH."""

@@ -1,4 +1,6 @@
-"""``swoosh golden``: record what a running WHOOSH answers, and see whether another system answers the same."""
+"""Implements ``swoosh golden``, which records the responses of a running WHOOSH and compares another system's
+responses with them.
+"""
 
 from __future__ import annotations
 
@@ -11,32 +13,32 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cluster.cli.connection import address, token_option
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.messages import fail, need, say
-from cluster.cli.options import read_object, read_text
+from cluster.cli.connection import parse_endpoint, token_option
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
+from cluster.cli.options import read_json_object, read_user_file
 from cluster.cli.output import print_table
 from cluster.runtime.clock import SystemClock
 from swoosh.client import retry
-from swoosh.client.transport import HttpTransport, Lost, NotSent
+from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
 
 if TYPE_CHECKING:
-    from cluster.from_whoosh.golden import Ask
-    from cluster.from_whoosh.legacy import Read
+    from cluster.from_whoosh.golden import RequestSender
+    from cluster.from_whoosh.legacy import DocumentReader
 
-SECONDS = 30.0
-PATIENCE_SECONDS = 120.0
-"""How long one request waits in all while the server answers that it gets too many."""
-PAUSE_SECONDS = 5.0
-"""How long to wait if such an answer does not say."""
-FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+REQUEST_TIMEOUT_SECONDS = 30.0
+RATE_LIMIT_WAIT_MAX_SECONDS = 120.0
+"""Limits the total time that one request waits while the server responds with 429 Too Many Requests."""
+DEFAULT_RETRY_AFTER_SECONDS = 5.0
+"""A request waits this long if a 429 response names no delay."""
+EXISTING_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 T = TypeVar("T")
 
 
-def new_file(_: click.Context, __: click.Parameter, path: Path | None) -> Path | None:
-    """Check that a file can be written, before a command asks for what belongs in it."""
+def validate_output_path(_: click.Context, __: click.Parameter, path: Path | None) -> Path | None:
+    """Check that the file's folder exists, before the command fetches the content for the file."""
     if path is not None and not path.parent.is_dir():
         raise click.BadParameter(f"there is no folder {path.parent}; make it first")
     return path
@@ -49,9 +51,9 @@ def golden() -> None:
 
 @golden.command(epilog="Example: swoosh golden capture http://whoosh:8800 whoosh.jsonl")
 @click.argument("url")
-@click.argument("file", type=click.Path(dir_okay=False, writable=True, path_type=Path), callback=new_file)
+@click.argument("file", type=click.Path(dir_okay=False, writable=True, path_type=Path), callback=validate_output_path)
 @click.option(
-    "--requests", type=FILE, help="Send these instead: a JSON object with path, method and body in each line."
+    "--requests", type=EXISTING_FILE, help="Send these instead: a JSON object with path, method and body in each line."
 )
 @token_option
 def capture(url: str, file: Path, requests: Path | None, token: str | None) -> None:
@@ -61,17 +63,17 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
     """
     from cluster.from_whoosh import golden as captures
 
-    wanted = captures.read(read_text(requests)) if requests else []
+    wanted = captures.parse_exchanges(read_user_file(requests)) if requests else []
     if requests:
-        need(wanted, f"{requests} holds no request")
-    found = run(_asking(url, token, lambda ask: captures.capture(ask, wanted)))
-    with in_one_line():
-        file.write_text(captures.write(found), encoding="utf-8")
-    say(f"{len(found)} answers written to {file}")
+        exit_if_nothing_to_check(wanted, f"{requests} holds no request")
+    found = run_async_command(_run_with_sender(url, token, lambda ask: captures.capture_responses(ask, wanted)))
+    with exit_on_storage_error():
+        file.write_text(captures.format_exchanges(found), encoding="utf-8")
+    print_message(f"{len(found)} answers written to {file}")
 
 
 @golden.command(epilog="Example: swoosh golden compare whoosh.jsonl http://swoosh:8080 --mask @mask.json")
-@click.argument("file", type=FILE)
+@click.argument("file", type=EXISTING_FILE)
 @click.argument("url")
 @click.option("--mask", default="{}", help="Values that may differ: {pattern: [field, …]} as JSON, or @FILE.")
 @token_option
@@ -84,74 +86,88 @@ def compare(file: Path, url: str, mask: str, token: str | None) -> None:
     A node of a cluster gives its own answers, also while it passes other callers on to WHOOSH.
     """
     from cluster.from_whoosh import golden as captures
-    from cluster.from_whoosh.to_whoosh import ANSWERED_BY
+    from cluster.from_whoosh.to_whoosh import ANSWERED_BY_HEADER
 
     try:
-        captured = captures.read(read_text(file))
-        hidden = captures.read_mask(read_object(mask, "--mask"))
+        captured = captures.parse_exchanges(read_user_file(file))
+        hidden = captures.parse_mask(read_json_object(mask, "--mask"))
     except Malformed as error:
-        fail(str(error))
-    need(captured, f"{file} holds no answer")
-    changes = run(_asking(url, token, lambda ask: captures.compare(captured, ask, hidden), {ANSWERED_BY: "swoosh"}))
+        exit_with_error(str(error))
+    exit_if_nothing_to_check(captured, f"{file} holds no answer")
+    changes = run_async_command(
+        _run_with_sender(
+            url, token, lambda ask: captures.compare_responses(captured, ask, hidden), {ANSWERED_BY_HEADER: "swoosh"}
+        )
+    )
     if changes:
         print_table(("REQUEST", "DIFFERS IN", "CAPTURED", "NOW"), changes)
-        fail(f"{len(changes)} of {len(captured)} answers differ")
+        exit_with_error(f"{len(changes)} of {len(captured)} answers differ")
     errors = sum(each.status >= HTTPStatus.BAD_REQUEST for each in captured)
-    say(f"all {len(captured)} answers are the same{f'; {errors} of them are errors' if errors else ''}")
+    print_message(f"all {len(captured)} answers are the same{f'; {errors} of them are errors' if errors else ''}")
 
 
-async def _asking(
-    url: str, token: str | None, work: Callable[[Ask], Awaitable[T]], extra: Mapping[str, str] = MappingProxyType({})
+async def _run_with_sender(
+    url: str,
+    token: str | None,
+    work: Callable[[RequestSender], Awaitable[T]],
+    extra: Mapping[str, str] = MappingProxyType({}),
 ) -> T:
-    async with asked(url, token, extra) as ask:
+    async with open_request_sender(url, token, extra) as ask:
         return await work(ask)
 
 
 @asynccontextmanager
-async def asked(url: str, token: str | None, extra: Mapping[str, str] = MappingProxyType({})) -> AsyncIterator[Ask]:
-    """Send requests to the system at a URL, with extra headers. The command fails if there is no answer.
+async def open_request_sender(
+    url: str, token: str | None, extra: Mapping[str, str] = MappingProxyType({})
+) -> AsyncIterator[RequestSender]:
+    """Yield a function that sends requests, with extra headers, to the system at a URL.
 
-    If the system answers that it gets too many requests, they wait as long as it says.
+    Fail the command if a request gets no response.
+
+    If the system rate-limits a request, wait as long as it asks, and retry.
     """
-    from cluster.from_whoosh.golden import Exchange
+    from cluster.from_whoosh.golden import HttpExchange
 
-    base, http, has_waited = address(url), HttpTransport(bearer=token), False
+    base, http, has_waited = parse_endpoint(url), HttpTransport(bearer=token), False
 
-    async def ask(sent: Exchange) -> Exchange:
+    async def ask(sent: HttpExchange) -> HttpExchange:
         nonlocal has_waited
         headers = {**extra, **({"Content-Type": "application/json"} if sent.body else {})}
-        where, body, left = base + sent.path, sent.body.encode() or None, PATIENCE_SECONDS
+        where, body, left = base + sent.path, sent.body.encode() or None, RATE_LIMIT_WAIT_MAX_SECONDS
         while True:
-            reply = await http.request(sent.method, where, headers=headers, body=body, timeout=SECONDS)
-            pause = retry.asked_for(reply) or PAUSE_SECONDS
+            reply = await http.request(sent.method, where, headers=headers, body=body, timeout=REQUEST_TIMEOUT_SECONDS)
+            pause = retry.parse_retry_after(reply) or DEFAULT_RETRY_AFTER_SECONDS
             left -= pause
             if reply.status != HTTPStatus.TOO_MANY_REQUESTS or left < 0:
                 break
             if not has_waited:
-                say(f"{url} limits the number of requests, so this takes longer")
+                print_message(f"{url} limits the number of requests, so this takes longer")
             has_waited = True
             await SystemClock().sleep(pause)
         answer, media = reply.body.decode(errors="replace"), reply.headers.get("content-type", "")
-        return Exchange(sent.path, sent.method, sent.body, sent.at_ms, reply.status, media, answer)
+        return HttpExchange(sent.path, sent.method, sent.body, sent.at_ms, reply.status, media, answer)
 
     try:
         yield ask
-    except (NotSent, Lost) as error:
-        fail(str(error))
+    except (RequestNotSent, ResponseLost) as error:
+        exit_with_error(str(error))
     finally:
         await http.close()
 
 
-def reads_of(ask: Ask, who: str) -> Read:
-    """Reads of a system, for `cluster.from_whoosh.legacy`. An error says which."""
-    from cluster.from_whoosh.golden import Exchange
-    from cluster.from_whoosh.legacy import Unread, document
+def build_document_reader(ask: RequestSender, who: str) -> DocumentReader:
+    """Return a function that reads JSON documents from a system, for `cluster.from_whoosh.legacy`.
+
+    Its error messages begin with ``who``.
+    """
+    from cluster.from_whoosh.golden import HttpExchange
+    from cluster.from_whoosh.legacy import WhooshReadError, parse_whoosh_response
 
     async def read(path: str) -> Any:
-        answer = await ask(Exchange(path))
+        answer = await ask(HttpExchange(path))
         try:
-            return document(path, answer.status, answer.answer.encode())
-        except Unread as error:
-            raise Unread(f"{who}: {error}") from None
+            return parse_whoosh_response(path, answer.status, answer.answer.encode())
+        except WhooshReadError as error:
+            raise WhooshReadError(f"{who}: {error}") from None
 
     return read

@@ -1,4 +1,4 @@
-"""``swoosh rollout``: replace a running WHOOSH part by part (docs/whoosh.md)."""
+"""Implements ``swoosh rollout``, which replaces a running WHOOSH part by part (docs/whoosh.md)."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import run
-from cluster.cli.messages import fail
-from cluster.cli.options import read_text
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import run_async_command
+from cluster.cli.messages import exit_with_error
+from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
 from cluster.cli.project_options import key_option
-from cluster.cli.propose import command, report
-from cluster.cli.queries import chart_in_force
-from cluster.from_whoosh.parts import PARTS
-from cluster.from_whoosh.stop_signs import SOURCES
-from swoosh.chart import strict_yaml
+from cluster.cli.propose import propose_cluster_step, report_outcome
+from cluster.cli.queries import fetch_active_chart
+from cluster.from_whoosh.parts import WHOOSH_PARTS
+from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
+from swoosh.chart import parse_strict_yaml
 from swoosh.client import Key, Outcome
 from swoosh.errors import ChartError
-from swoosh.hlc import time_text
-from swoosh.regions.registry import ROUTES, RolloutPlan
+from swoosh.hlc import format_timestamp
+from swoosh.regions.registry import ROUTE_MODES, RolloutPlan
 
-COLUMNS = ("PART", "ROUTE", "COMPARED", "DIFFERENCES", "LACKS FOR A SWITCH")
+STATUS_COLUMNS = ("PART", "ROUTE", "COMPARED", "DIFFERENCES", "LACKS FOR A SWITCH")
 MINUTE_MS = 60_000
 
 
@@ -34,33 +34,44 @@ def rollout() -> None:
 
 
 @rollout.command(epilog="Example: swoosh rollout status")
-@connected
-def status(connection: Connection) -> None:
+@connection_options
+def status(connection: CommandConnection) -> None:
     """Show which system answers each part of WHOOSH's API.
 
     It also shows what each part still needs before it can be switched. Exit 1 if the rollout is halted.
     """
-    said = run(_ask(connection))
-    if _is_over(said):
-        said |= {"halted": None, "lacks": {part: [] for part in said["lacks"]}}
-    halted, missing = said["halted"], said["calls"].get("missing")
-    if connection.as_json:
-        print_json(said)
+    rollout_status = run_async_command(_fetch_rollout_status(connection))
+    if _is_rollout_complete(rollout_status):
+        rollout_status |= {"halted": None, "lacks": {part: [] for part in rollout_status["lacks"]}}
+    halted, missing = rollout_status["halted"], rollout_status["calls"].get("missing")
+    if connection.is_json_output:
+        print_json(rollout_status)
     else:
         rows = [
-            (part, said["routes"][part], seen["compared"], seen["differences"], "; ".join(said["lacks"][part]) or "-")
-            for part, seen in said["comparison"].items()
+            (
+                part,
+                rollout_status["routes"][part],
+                seen["compared"],
+                seen["differences"],
+                "; ".join(rollout_status["lacks"][part]) or "-",
+            )
+            for part, seen in rollout_status["comparison"].items()
         ]
-        print_table(COLUMNS, rows)
-        click.echo(f"WHOOSH: {_whoosh(said)}")
-        click.echo(f"Plan: {said['plan']['number'] if said['plan'] else 'none signed'}")
-        if said["bypass_until_ms"]:
-            click.echo(f"Bypass: everything goes to WHOOSH until {time_text(said['bypass_until_ms'])}")
-        if said["untold"]:
-            click.echo(f"WHOOSH did not take {said['untold']} changes that were made here; see the nodes' logs")
-        if said.get("left_to_whoosh"):
-            click.echo(f"Calls of switched parts left to WHOOSH, which alone knew the answer: {said['left_to_whoosh']}")
-        if said["untold"] or said.get("left_to_whoosh"):
+        print_table(STATUS_COLUMNS, rows)
+        click.echo(f"WHOOSH: {_describe_whoosh(rollout_status)}")
+        click.echo(f"Plan: {rollout_status['plan']['number'] if rollout_status['plan'] else 'none signed'}")
+        if rollout_status["bypass_until_ms"]:
+            click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
+        if rollout_status["untold"]:
+            click.echo(
+                f"WHOOSH did not take {rollout_status['untold']} changes that were made here; see the nodes' logs"
+            )
+        if rollout_status.get("left_to_whoosh"):
+            click.echo(
+                "Calls of switched parts left to WHOOSH, which alone knew the answer: "
+                f"{rollout_status['left_to_whoosh']}"
+            )
+        if rollout_status["untold"] or rollout_status.get("left_to_whoosh"):
             click.echo("Each node counts these from its start")
         if missing:
             click.echo(f"No answer from {', '.join(missing)}, so changes and calls there are not counted")
@@ -71,12 +82,12 @@ def status(connection: Connection) -> None:
 
 
 @rollout.command(epilog="Example: swoosh rollout check council")
-@click.argument("part", type=click.Choice(PARTS))
-@connected
-def check(connection: Connection, part: str) -> None:
+@click.argument("part", type=click.Choice(WHOOSH_PARTS))
+@connection_options
+def check(connection: CommandConnection, part: str) -> None:
     """Say whether PART may be switched to SWOOSH. Exit 0 if it may, else 1."""
-    lacks = run(_ask(connection))["lacks"][part]
-    if connection.as_json:
+    lacks = run_async_command(_fetch_rollout_status(connection))["lacks"][part]
+    if connection.is_json_output:
         print_json({"part": part, "ready": not lacks, "lacks": lacks})
     else:
         click.echo("\n".join(f"Wait: {each}" for each in lacks) or f"{part} may be switched")
@@ -87,29 +98,34 @@ def check(connection: Connection, part: str) -> None:
 @rollout.command(epilog="Example: swoosh rollout resume rollout.yaml --key admin.pem")
 @click.argument("plan", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @key_option("An admin's key")
-@connected
-def resume(connection: Connection, plan: Path, key: Key) -> None:
+@connection_options
+def resume(connection: CommandConnection, plan: Path, key: Key) -> None:
     """Begin a rollout, or resume a halted one.
 
     It signs and activates PLAN, a file that says when parts may be switched and what halts the rollout.
     """
-    inputs = msgspec.to_builtins(_read(plan))
-    report(connection, run(_command(connection, key, "ROLLOUT_PLANNED", inputs)))
+    inputs = msgspec.to_builtins(_read_rollout_plan(plan))
+    report_outcome(connection, run_async_command(_submit_rollout_command(connection, key, "ROLLOUT_PLANNED", inputs)))
 
 
 @rollout.command(epilog="Example: swoosh rollout switch council swoosh --key admin.pem")
-@click.argument("part", type=click.Choice([*PARTS, "all"]))
-@click.argument("route", type=click.Choice(ROUTES))
+@click.argument("part", type=click.Choice([*WHOOSH_PARTS, "all"]))
+@click.argument("route", type=click.Choice(ROUTE_MODES))
 @key_option("An admin's key")
-@connected
-def switch(connection: Connection, part: str, route: str, key: Key) -> None:
+@connection_options
+def switch(connection: CommandConnection, part: str, route: str, key: Key) -> None:
     """Choose which system answers the callers of PART.
 
     With `legacy`, WHOOSH answers. With `shadow`, WHOOSH answers, and SWOOSH's results are compared with it. With
     `swoosh`, SWOOSH answers. `swoosh rollout status` lists the parts.
     """
-    for each in PARTS if part == "all" else (part,):
-        report(connection, run(command(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})))
+    for each in WHOOSH_PARTS if part == "all" else (part,):
+        report_outcome(
+            connection,
+            run_async_command(
+                propose_cluster_step(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})
+            ),
+        )
 
 
 @rollout.command(epilog="Example: swoosh rollout bypass --minutes 30 --key admin.pem")
@@ -122,31 +138,33 @@ def switch(connection: Connection, part: str, route: str, key: Key) -> None:
 )
 @click.option("--end", is_flag=True, help="End the bypass now.")
 @key_option("An admin's key")
-@connected
-def bypass(connection: Connection, minutes: int, end: bool, key: Key) -> None:
+@connection_options
+def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> None:
     """Send everything back to WHOOSH at once, for a limited time."""
 
     async def ask() -> Outcome:
-        async with connection.client() as client:
+        async with connection.create_client() as client:
             now_ms = (await client.health())["consensus"]["clock_ms"]
         on = {"value": "on", "expires_ms": now_ms + minutes * MINUTE_MS}
         inputs = {"name": "bypass", **({"value": "off"} if end else on)}
-        return await _command(connection, key, "FLAG_SET", inputs)
+        return await _submit_rollout_command(connection, key, "FLAG_SET", inputs)
 
-    report(connection, run(ask()))
+    report_outcome(connection, run_async_command(ask()))
 
 
-def _is_over(said: dict[str, Any]) -> bool:
-    """Whether SWOOSH has replaced WHOOSH: it answers all callers, and all nodes say that they have no WHOOSH."""
+def _is_rollout_complete(said: dict[str, Any]) -> bool:
+    """Return whether SWOOSH has replaced WHOOSH: it serves all callers, and every node reports that it has no
+    WHOOSH.
+    """
     is_alone = not said["replaces"] and said["calls"].get("nodes") == said["calls"].get("missing") == []
     return is_alone and said["plan"] is not None and set(said["routes"].values()) == {"swoosh"}
 
 
-def _whoosh(said: dict[str, Any]) -> str:
-    """The WHOOSH that is replaced, or what became of it."""
+def _describe_whoosh(said: dict[str, Any]) -> str:
+    """Return the URL of the WHOOSH that is being replaced, or explain why there is none."""
     if said["replaces"]:
         return str(said["replaces"])
-    if _is_over(said):
+    if _is_rollout_complete(said):
         return "replaced; SWOOSH answers all callers"
     if said["calls"].get("nodes"):
         return f"none on the node that answered; whoosh.legacy_url is set on {', '.join(said['calls']['nodes'])}"
@@ -155,32 +173,39 @@ def _whoosh(said: dict[str, Any]) -> str:
     return "none; set whoosh.legacy_url of every node"
 
 
-async def _ask(connection: Connection) -> dict[str, Any]:
-    async with connection.client() as client:
+async def _fetch_rollout_status(connection: CommandConnection) -> dict[str, Any]:
+    async with connection.create_client() as client:
         found: dict[str, Any] = await client.get("/rollout")
     return found
 
 
-async def _command(connection: Connection, key: Key, transition: str, inputs: dict[str, Any]) -> Outcome:
-    """Submit a command that the first statechart does not have, or understands otherwise."""
-    async with connection.client() as client:
-        if "ROLLOUT_PLANNED" not in (await chart_in_force(client)).cluster.transitions:
-            fail(
+async def _submit_rollout_command(
+    connection: CommandConnection, key: Key, transition: str, inputs: dict[str, Any]
+) -> Outcome:
+    """Submit a command that needs statechart 2.
+
+    Fail if the cluster runs statechart 1, which lacks the command or interprets it differently.
+    """
+    async with connection.create_client() as client:
+        if "ROLLOUT_PLANNED" not in (await fetch_active_chart(client)).cluster.transitions:
+            exit_with_error(
                 "this needs statechart 2, and the cluster runs 1; `swoosh upgrade activate` puts the new one into force"
             )
-    return await command(connection, key, transition, inputs)
+    return await propose_cluster_step(connection, key, transition, inputs)
 
 
-def _read(path: Path) -> RolloutPlan:
+def _read_rollout_plan(path: Path) -> RolloutPlan:
     try:
-        plan = msgspec.convert(strict_yaml(read_text(path), str(path)), RolloutPlan)
+        plan = msgspec.convert(parse_strict_yaml(read_user_file(path), str(path)), RolloutPlan)
     except ChartError as error:
-        fail(str(error))
+        exit_with_error(str(error))
     except msgspec.ValidationError as error:
-        fail(f"{path}: {error}")
+        exit_with_error(f"{path}: {error}")
     for sign, stop in plan.stop.items():
-        if stop.source not in SOURCES:
-            fail(f"{path}: {sign}: there is no source {stop.source!r}; the sources are {', '.join(SOURCES)}")
+        if stop.source not in STOP_SIGN_SOURCES:
+            exit_with_error(
+                f"{path}: {sign}: there is no source {stop.source!r}; the sources are {', '.join(STOP_SIGN_SOURCES)}"
+            )
     if "difference" not in plan.stop:
         click.echo(f"{path} has no sign for differences; they only delay the next switch", err=True)
     return plan

@@ -1,4 +1,4 @@
-"""``swoosh shadow``: how far SWOOSH agrees with the WHOOSH that it is to replace."""
+"""Implements ``swoosh shadow``, which shows how far SWOOSH agrees with the WHOOSH that it will replace."""
 
 from __future__ import annotations
 
@@ -8,25 +8,30 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from cluster.cli.connection import Connection, connected, token_option
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.messages import fail, need, say
-from cluster.cli.options import read_text
+from cluster.cli.connection import CommandConnection, connection_options, token_option
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
+from cluster.cli.options import read_user_file
 from cluster.cli.output import output_option, print_json, print_table
-from cluster.from_whoosh.commands.golden import FILE, asked, new_file, reads_of
+from cluster.from_whoosh.commands.golden import (
+    EXISTING_FILE,
+    build_document_reader,
+    open_request_sender,
+    validate_output_path,
+)
 from swoosh.errors import Malformed
 
 if TYPE_CHECKING:
-    from cluster.from_whoosh.record import Record
+    from cluster.from_whoosh.record import ComparisonRecord
 
 
-ROUNDS = 3
-"""The first finds the differences, the second counts them, the third sees that no others follow."""
+REPLAY_COMPARISON_ROUNDS = 3
+"""The first round finds the differences, the second counts them, and the third confirms that no others follow."""
 
 html_option = click.option(
     "--html",
     type=click.Path(dir_okay=False, writable=True, path_type=Path),
-    callback=new_file,
+    callback=validate_output_path,
     help="Write the report to this file, as an HTML page.",
 )
 
@@ -38,23 +43,23 @@ def shadow() -> None:
 
 @shadow.command(epilog="Example: swoosh shadow report --html report.html")
 @html_option
-@connected
-def report(connection: Connection, html: Path | None) -> None:
+@connection_options
+def report(connection: CommandConnection, html: Path | None) -> None:
     """Show where SWOOSH and WHOOSH differ.
 
     It also shows what was compared, and for how long there has been no difference.
     """
-    from cluster.from_whoosh.record import Record
+    from cluster.from_whoosh.record import ComparisonRecord
 
-    async def read() -> Record:
-        async with connection.client() as client:
-            return msgspec.convert(await client.get("/shadow/report"), Record)
+    async def read() -> ComparisonRecord:
+        async with connection.create_client() as client:
+            return msgspec.convert(await client.get("/shadow/report"), ComparisonRecord)
 
-    _show(run(read()), html, as_json=connection.as_json)
+    _output_report(run_async_command(read()), html, as_json=connection.is_json_output)
 
 
 @shadow.command(epilog="Example: swoosh shadow replay requests.jsonl http://whoosh:8800")
-@click.argument("file", type=FILE)
+@click.argument("file", type=EXISTING_FILE)
 @click.argument("url")
 @html_option
 @token_option
@@ -68,52 +73,57 @@ def replay(file: Path, url: str, html: Path | None, token: str | None, output: s
     """
     from cluster.config import packaged_chart
     from cluster.from_whoosh import golden
-    from cluster.from_whoosh.comparison import PATIENCE_MS, Comparison
-    from cluster.from_whoosh.copies import Mirrored, event_of
-    from cluster.from_whoosh.record import Record
+    from cluster.from_whoosh.comparison import GRACE_PERIOD_MS, ShadowComparison
+    from cluster.from_whoosh.copies import MirroredRequest, translate_request
+    from cluster.from_whoosh.record import ComparisonRecord
     from cluster.providers.whoosh_settings import CLOSED
     from cluster.runtime.clock import SystemClock
 
-    async def compare(requests: list[golden.Exchange]) -> Record:
+    async def compare(requests: list[golden.HttpExchange]) -> ComparisonRecord:
         clock = SystemClock()
-        comparison, now_ms = Comparison(packaged_chart(), Record(), clock, from_nothing=True), clock.wall_us() // 1000
+        comparison, now_ms = (
+            ShadowComparison(packaged_chart(), ComparisonRecord(), clock, from_nothing=True),
+            clock.wall_us() // 1000,
+        )
         for number, each in enumerate(requests):
-            at_ms = each.at_ms or now_ms - (len(requests) - number) * PATIENCE_MS
-            copy = Mirrored(at_ms, each.method, each.path, each.body.encode())
+            at_ms = each.at_ms or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
+            copy = MirroredRequest(at_ms, each.method, each.path, each.body.encode())
             try:
-                event = event_of(copy, CLOSED) if copy.changes_projects else None
-                comparison.take([event] if event else [])
+                event = translate_request(copy, CLOSED) if copy.may_change_projects else None
+                comparison.add_events([event] if event else [])
             except Malformed as error:
-                comparison.record = comparison.record.not_mapped(f"{each.method} {each.path}", at_ms, error.reason)
-        async with asked(url, token) as ask:
-            for number in range(ROUNDS):
-                await comparison.round(reads_of(ask, "WHOOSH"), now_ms + number * PATIENCE_MS)
+                comparison.record = comparison.record.with_unmapped_request(
+                    f"{each.method} {each.path}", at_ms, error.reason
+                )
+        async with open_request_sender(url, token) as ask:
+            for number in range(REPLAY_COMPARISON_ROUNDS):
+                await comparison.run_round(build_document_reader(ask, "WHOOSH"), now_ms + number * GRACE_PERIOD_MS)
         return comparison.record
 
     try:
-        requests = golden.read(read_text(file))
+        requests = golden.parse_exchanges(read_user_file(file))
     except Malformed as error:
-        fail(f"{file}: {error}")
-    need(requests, f"{file} holds no request")
-    record = run(compare(requests))
-    _show(record, html, as_json=output == "json")
-    if not record.total:
-        fail(f"nothing was compared: none of the {len(requests)} requests in {file} changed a project")
+        exit_with_error(f"{file}: {error}")
+    exit_if_nothing_to_check(requests, f"{file} holds no request")
+    record = run_async_command(compare(requests))
+    _output_report(record, html, as_json=output == "json")
+    if not record.compared_count:
+        exit_with_error(f"nothing was compared: none of the {len(requests)} requests in {file} changed a project")
 
 
-def _show(record: Record, html: Path | None, *, as_json: bool) -> None:
+def _output_report(record: ComparisonRecord, html: Path | None, *, as_json: bool) -> None:
     from cluster.from_whoosh import report as pages
     from cluster.runtime.clock import SystemClock
 
     now_ms = SystemClock().wall_us() // 1000
     if html is not None:
-        with in_one_line():
-            html.write_text(pages.page(record, now_ms), encoding="utf-8")
-        say(f"written to {html}")
+        with exit_on_storage_error():
+            html.write_text(pages.render_html_report(record, now_ms), encoding="utf-8")
+        print_message(f"written to {html}")
     elif as_json:
         print_json(record)
     else:
-        say(pages.verdict(record, now_ms))
-        for columns, rows in pages.tables(record):
+        print_message(pages.format_verdict(record, now_ms))
+        for columns, rows in pages.build_report_tables(record):
             print_table(columns, rows)
             click.echo()

@@ -1,4 +1,4 @@
-"""``swoosh whoosh``: moves what a WHOOSH holds into a cluster, and back."""
+"""Implements ``swoosh whoosh``, which copies WHOOSH's data into a cluster, and back."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.cli.connection import Connection, connected
-from cluster.cli.errors import in_one_line, run
-from cluster.cli.messages import fail, say
-from cluster.cli.options import read_text
+from cluster.cli.connection import CommandConnection, connection_options
+from cluster.cli.errors import exit_on_storage_error, run_async_command
+from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.options import read_user_file
 from cluster.cli.output import print_json, print_table
-from cluster.from_whoosh.commands.golden import FILE, asked, reads_of
+from cluster.from_whoosh.commands.golden import EXISTING_FILE, build_document_reader, open_request_sender
 
 if TYPE_CHECKING:
-    from cluster.from_whoosh.move import Destination, Results
+    from cluster.from_whoosh.move import StepResults, TaskDestination
 
-COLUMNS = ("PROJECT", "WHAT", "BECOMES", "RESULT")
+RESULT_COLUMNS = ("PROJECT", "WHAT", "BECOMES", "RESULT")
 
-_dry_run = click.option("--dry-run", is_flag=True, help="Only show what would be copied, and change nothing.")
-_token = click.option(
-    "--whoosh-token-file", "whoosh_token", type=FILE, help="A file with the token that WHOOSH asks for."
+_dry_run_option = click.option("--dry-run", is_flag=True, help="Only show what would be copied, and change nothing.")
+_whoosh_token_option = click.option(
+    "--whoosh-token-file", "whoosh_token", type=EXISTING_FILE, help="A file with the token that WHOOSH asks for."
 )
 
 
@@ -39,10 +39,12 @@ def whoosh() -> None:
     help="Write each project's open tasks to a Design Brief in this folder, for `swoosh worker run --brief-file`, "
     "instead of putting tasks on the board.",
 )
-@_dry_run
-@_token
-@connected
-def take(connection: Connection, url: str, briefs: Path | None, dry_run: bool, whoosh_token: Path | None) -> None:
+@_dry_run_option
+@_whoosh_token_option
+@connection_options
+def take(
+    connection: CommandConnection, url: str, briefs: Path | None, dry_run: bool, whoosh_token: Path | None
+) -> None:
     """Copy the data of the WHOOSH at URL into the cluster.
 
     It copies projects, councils and tasks. What the cluster already has is left as it is, so the command can be
@@ -50,31 +52,33 @@ def take(connection: Connection, url: str, briefs: Path | None, dry_run: bool, w
     """
     from cluster.from_whoosh import move
 
-    to = move.Destination.BOARD if briefs is None else move.Destination.BRIEF
-    results = run(_moved(connection, url, whoosh_token, to, dry_run=dry_run))
-    _show(connection, results)
+    to = move.TaskDestination.BOARD if briefs is None else move.TaskDestination.BRIEF
+    results = run_async_command(_copy_missing_data(connection, url, whoosh_token, to, dry_run=dry_run))
+    _print_results(connection, results)
     if briefs is not None and not dry_run:
-        with in_one_line():
+        with exit_on_storage_error():
             briefs.mkdir(parents=True, exist_ok=True)
-            for project_id, text in move.briefs(results).items():
+            for project_id, text in move.build_design_briefs(results).items():
                 _write_brief(briefs / f"{project_id}.md", text)
-    _check(results)
+    _fail_if_refused(results)
 
 
 def _write_brief(path: Path, text: str) -> None:
-    """Write a brief, unless there is another one: a person may have worked on it since the last import."""
-    if path.exists() and read_text(path) != text:
-        say(f"{path} is left as it is; delete it to have it written anew")
+    """Write a brief unless the file exists with different content, because a person may have edited it since the
+    last import.
+    """
+    if path.exists() and read_user_file(path) != text:
+        print_message(f"{path} is left as it is; delete it to have it written anew")
     else:
         path.write_text(text, encoding="utf-8")
 
 
 @whoosh.command("hand-back", epilog="Example: swoosh whoosh hand-back http://whoosh:8800 --dry-run")
 @click.argument("url")
-@_dry_run
-@_token
-@connected
-def hand_back(connection: Connection, url: str, dry_run: bool, whoosh_token: Path | None) -> None:
+@_dry_run_option
+@_whoosh_token_option
+@connection_options
+def hand_back(connection: CommandConnection, url: str, dry_run: bool, whoosh_token: Path | None) -> None:
     """Copy the cluster's changes back to the WHOOSH at URL.
 
     Use it when you return to WHOOSH after SWOOSH has answered its callers. What WHOOSH already has is left as it is, so
@@ -82,63 +86,72 @@ def hand_back(connection: Connection, url: str, dry_run: bool, whoosh_token: Pat
     """
     from cluster.from_whoosh import move
 
-    results = run(_moved(connection, url, whoosh_token, move.Destination.WHOOSH, dry_run=dry_run))
-    _show(connection, results)
-    _check(results)
+    results = run_async_command(
+        _copy_missing_data(connection, url, whoosh_token, move.TaskDestination.WHOOSH, dry_run=dry_run)
+    )
+    _print_results(connection, results)
+    _fail_if_refused(results)
 
 
-async def _moved(
-    connection: Connection, url: str, whoosh_token: Path | None, to: Destination, *, dry_run: bool
-) -> Results:
-    """Move to one side what only the other holds. Returns what came of each step.
+async def _copy_missing_data(
+    connection: CommandConnection, url: str, whoosh_token: Path | None, to: TaskDestination, *, dry_run: bool
+) -> StepResults:
+    """Copy to the destination the data that only the other system has. Return the result of each step.
 
-    If that fails, the command first shows the steps that are done.
+    If the copy fails, first print the steps that are done.
     """
     from cluster.from_whoosh import move
-    from cluster.from_whoosh.legacy import Unread
-    from cluster.from_whoosh.to_whoosh import ANSWERED_BY
+    from cluster.from_whoosh.legacy import WhooshReadError
+    from cluster.from_whoosh.to_whoosh import ANSWERED_BY_HEADER
 
-    token, node = read_text(whoosh_token).strip() if whoosh_token else None, connection.endpoints[0]
-    results: Results = {}
-    to_cluster = to is not move.Destination.WHOOSH
+    token, node = read_user_file(whoosh_token).strip() if whoosh_token else None, connection.endpoints[0]
+    results: StepResults = {}
+    to_cluster = to is not move.TaskDestination.WHOOSH
     async with AsyncExitStack() as stack:
-        there = await stack.enter_async_context(asked(url, token))
-        here = await stack.enter_async_context(asked(node, connection.token, {ANSWERED_BY: "swoosh"}))
-        whoosh, cluster = reads_of(there, f"WHOOSH at {url}"), reads_of(here, f"the cluster at {node}")
+        send_to_whoosh = await stack.enter_async_context(open_request_sender(url, token))
+        send_to_cluster = await stack.enter_async_context(
+            open_request_sender(node, connection.token, {ANSWERED_BY_HEADER: "swoosh"})
+        )
+        whoosh, cluster = (
+            build_document_reader(send_to_whoosh, f"WHOOSH at {url}"),
+            build_document_reader(send_to_cluster, f"the cluster at {node}"),
+        )
         source, target = (whoosh, cluster) if to_cluster else (cluster, whoosh)
         try:
-            held = await move.side(source, of_cluster=not to_cluster)
+            source_data = await move.read_system_data(source, of_cluster=not to_cluster)
             if not to_cluster and (removed := (await cluster("/api/v1/tasks?limit=1") or {}).get("removed")):
-                say(
+                print_message(
                     f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
                     "Close those that WHOOSH still has as open, or its agents do them again."
                 )
             if dry_run:
-                due = move.steps(held, await move.side(target, like=held), to)
+                due = move.plan_migration_steps(source_data, await move.read_system_data(target, like=source_data), to)
                 results = dict.fromkeys(due, "")
             else:
-                await move.move(held, target, here if to_cluster else there, results, to)
+                await move.copy_missing_items(
+                    source_data, target, send_to_cluster if to_cluster else send_to_whoosh, results, to
+                )
         except BaseException as error:  # also if the user interrupts it
             if results:
-                _show(connection, results)
-            if isinstance(error, Unread):
-                fail(str(error))
+                _print_results(connection, results)
+            if isinstance(error, WhooshReadError):
+                exit_with_error(str(error))
             raise
     return results
 
 
-def _show(connection: Connection, results: Results) -> None:
+def _print_results(connection: CommandConnection, results: StepResults) -> None:
     rows = [(step.project, step.what, step.becomes, result) for step, result in results.items()]
-    if connection.as_json:
-        print_json([dict(zip(map(str.lower, COLUMNS), row, strict=True)) for row in rows])
+    if connection.is_json_output:
+        print_json([dict(zip(map(str.lower, RESULT_COLUMNS), row, strict=True)) for row in rows])
     elif rows:
-        print_table(COLUMNS, rows)
+        print_table(RESULT_COLUMNS, rows)
     else:
-        say("nothing is missing")
+        print_message("nothing is missing")
 
 
-def _check(results: Results) -> None:
+def _fail_if_refused(results: StepResults) -> None:
     """Fail if a step was refused."""
     refused = sum(result.startswith("refused") for result in results.values())
     if refused:
-        fail(f"{refused} of {len(results)} steps were refused; mend their causes and run the command again")
+        exit_with_error(f"{refused} of {len(results)} steps were refused; mend their causes and run the command again")

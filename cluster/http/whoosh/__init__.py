@@ -1,8 +1,8 @@
-"""The routes of WHOOSH, for callers that know nothing of transitions, keys and hashes.
+"""Serves WHOOSH's routes, for callers that know nothing of transitions, keys and hashes.
 
-Each request becomes a read, or at most one transition on behalf of its caller; the rest is answered with 501
-(docs/whoosh.md). `adapter` handles what all routes share. The other modules interpret the requests,
-one module for each kind of object. Rules that guards apply must not be repeated here.
+Each request becomes a read, or at most one transition on behalf of its caller. The remaining routes respond with 501
+(docs/whoosh.md). `adapter` has the code that all routes share. The other modules interpret the requests, one module for
+each kind of object. Rules that guards apply must not be repeated here.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
-from cluster.http.access import authorise
+from cluster.http.access import authorise_caller
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
 from cluster.node.indexes import ProjectIndex, TasksByStatus
 from cluster.node.node import Node
 
 
-def follow(app: web.Application, node: Node) -> None:
+def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     """Give the application the indexes and locks of these routes."""
-    app[reading.PROJECTS] = ProjectIndex(node.machine, node.clock)
-    app[tasks.TASKS] = TasksByStatus(node.machine, node.clock)
-    app[webhooks.TURNS], app[ingest.SOURCE_LOCKS] = WeakValueDictionary(), WeakValueDictionary()
-    node.on_applied += [app[reading.PROJECTS].on_applied, app[tasks.TASKS].on_applied]
+    app[reading.PROJECT_INDEX] = ProjectIndex(node.machine, node.clock)
+    app[tasks.TASK_STATUS_INDEX] = TasksByStatus(node.machine, node.clock)
+    app[webhooks.ISSUE_LOCKS], app[ingest.SOURCE_LOCKS] = WeakValueDictionary(), WeakValueDictionary()
+    node.on_applied += [app[reading.PROJECT_INDEX].on_applied, app[tasks.TASK_STATUS_INDEX].on_applied]
 
 
-def routes() -> list[web.RouteDef]:
-    """All routes of WHOOSH."""
+def build_whoosh_routes() -> list[web.RouteDef]:
+    """Return all routes of WHOOSH's API."""
     return [
         web.post("/api/v1/projects", projects.post_project),
         web.get("/api/v1/projects", projects.get_projects),
@@ -54,12 +54,12 @@ def routes() -> list[web.RouteDef]:
         web.get("/api/v1/topology", agents.get_topology),
         web.get("/api/v1/assignments/{agent}", agents.get_assignment),
         web.get("/api/v1/status", health.get_health),
-        web.get("/admin/health/details", get_details),
-        *unserved.routes(),
+        web.get("/admin/health/details", get_health_details),
+        *unserved.build_unserved_routes(),
     ]
 
 
-async def get_details(request: web.Request) -> web.StreamResponse:
-    """`/health` for callers with a token."""
-    authorise(request, "developer", "service")
+async def get_health_details(request: web.Request) -> web.StreamResponse:
+    """Respond as `/health` does, but only to callers with a token."""
+    authorise_caller(request, "developer", "service")
     return await health.get_health(request)

@@ -1,7 +1,7 @@
-"""WHOOSH's routes for agents: registration, status, and lists of the agents and their addresses.
+"""Serves WHOOSH's routes for agents: registration, status, and lists of the agents and their addresses.
 
-An agent is stored as a fact that this node signs: it says when an authorised caller last reported the agent. The fact
-expires unless the agent sends something, or answers the leader on its own `/health` (providers/agents.py).
+An agent is stored as a fact that this node signs. The fact says when an authorised caller last reported the agent. It
+expires unless the agent sends something, or responds to the leader on its own `/health` (providers/agents.py).
 """
 
 from __future__ import annotations
@@ -14,80 +14,96 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from cluster.http import checks, responses, transition
-from cluster.http.request import NODE, deadline
-from cluster.http.responses import Ended
+from cluster.http.request import NODE_APP_KEY, get_request_deadline
+from cluster.http.responses import EarlyResponse
 from cluster.http.whoosh import adapter, reading
-from cluster.http.whoosh.adapter import Call
+from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.role_profiles import resolve_profile
 from cluster.providers.whoosh_settings import PREFIX, council_address, parse_base_url
 from swoosh import facts, limits, state
-from swoosh.facts import Agent, Known
-from swoosh.hlc import time_text
+from swoosh.facts import AgentPresenceFact, StoredFact
+from swoosh.hlc import format_timestamp
 from swoosh.outcome import Answer, Code, FactAccepted, Refused, Unavailable
 
-KIND = "agent"
+AGENT_FACT_KIND = "agent"
 
-ContentOf = Callable[[Known | None], dict[str, Any]]
-"""Makes the content of a fact about an agent from the stored one."""
+AgentFactBuilder = Callable[[StoredFact | None], dict[str, Any]]
+"""Builds the new content of an agent's fact from the stored fact."""
 
 
 async def post_register(request: web.Request) -> web.Response:
-    """Register an agent with its capabilities and address. 201 if it is new, 200 if it was known."""
-    call = await adapter.read_for_agent(request)
-    return await _record_alive(request, call, lambda _: registration(call))
+    """Register an agent with its capabilities and address. Respond with 201 if it is new, and with 200 if it was
+    known.
+    """
+    call = await adapter.read_agent_request(request)
+    return await _record_alive_and_respond(request, call, lambda _: build_registration_fact(call))
 
 
 async def post_status(request: web.Request) -> web.Response:
-    """Report that the agent is alive; its status is stored as one word."""
-    call = await adapter.read_for_agent(request, request.match_info["id"])
+    """Record that the agent is alive, and store its status as one word."""
+    call = await adapter.read_agent_request(request, request.match_info["id"])
     status = lenient.get_text(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
 
-    def content(held: Known | None) -> dict[str, Any]:
+    def content(held: StoredFact | None) -> dict[str, Any]:
         if held is None:
-            reason = f"agent {call.agent} is not registered"
-            raise Ended(responses.refuse(Code.NOT_FOUND, reason, help="register it: POST /api/v1/agents/register"))
+            reason = f"agent {call.agent_id} is not registered"
+            raise EarlyResponse(
+                responses.build_refusal_response(
+                    Code.NOT_FOUND, reason, help="register it: POST /api/v1/agents/register"
+                )
+            )
         return {**held.body, "status": status}
 
-    return await _record_alive(request, call, content)
+    return await _record_alive_and_respond(request, call, content)
 
 
-async def _record_alive(request: web.Request, call: Call, content_of: ContentOf) -> web.Response:
-    """Record that the agent is alive, and answer."""
-    held, answer = await _report(request, call, content_of)
-    seconds = request.app[NODE].config.whoosh.agent_seconds
-    says = {"success": True, "agent_id": call.agent, "expires_in_s": seconds, "duplicate": answer is None}
+async def _record_alive_and_respond(
+    request: web.Request, call: WhooshRequest, content_of: AgentFactBuilder
+) -> web.Response:
+    """Record that the agent is alive, and build the response."""
+    previous_fact, answer = await _submit_agent_fact(request, call, content_of)
+    seconds = request.app[NODE_APP_KEY].config.whoosh.agent_seconds
+    fields = {"success": True, "agent_id": call.agent_id, "expires_in_s": seconds, "duplicate": answer is None}
     if not isinstance(answer, FactAccepted | None):
-        return responses.for_whoosh(answer, {}, created=False)
-    return responses.created(says) if held is None else responses.ok(says)
+        return responses.build_whoosh_response(answer, {}, created=False)
+    return responses.build_created_response(fields) if previous_fact is None else responses.build_ok_response(fields)
 
 
-async def note_request(request: web.Request, call: Call) -> web.Response | None:
-    """Record that an agent is alive, because it has sent this request. Returns the answer if that is not possible now.
+async def record_agent_activity(request: web.Request, call: WhooshRequest) -> web.Response | None:
+    """Record that an agent is alive, because it has sent this request.
 
-    It need not have registered: WHOOSH found agents by itself. Without a fact, the leader would take back at once what
-    it claims.
+    Return an error response if that is not possible now.
+
+    The agent need not have registered, since WHOOSH found agents by itself. Without a fact, the leader would release
+    its claims at once.
     """
 
-    def content(held: Known | None) -> dict[str, Any]:
-        body = {"name": call.agent} if held is None else held.body
-        return {**body, **_named_endpoint(request.app[NODE], call)}
+    def content(held: StoredFact | None) -> dict[str, Any]:
+        body = {"name": call.agent_id} if held is None else held.body
+        return {**body, **_extract_endpoint_field(request.app[NODE_APP_KEY], call)}
 
-    _, answer = await _report(request, call, content)
-    return responses.for_whoosh(answer, {}, created=False) if isinstance(answer, Unavailable) else None
-
-
-def is_noted(node: Node, call: Call) -> bool:
-    """Whether this node's state shows that `note_request` has nothing to record."""
-    held = _fact(node, call.principal)
-    return held is not None and _is_recent(node, held) and _named_endpoint(node, call).items() <= held.body.items()
+    _, answer = await _submit_agent_fact(request, call, content)
+    return responses.build_whoosh_response(answer, {}, created=False) if isinstance(answer, Unavailable) else None
 
 
-def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
-    """The `endpoint` in a request, where agents are discovered. It tells the leader whose health it can check there.
+def is_activity_recorded(node: Node, call: WhooshRequest) -> bool:
+    """Return whether this node's state shows that `record_agent_activity` has nothing to record."""
+    fact = _get_agent_fact(node, call.principal)
+    return (
+        fact is not None
+        and _is_fact_fresh(node, fact)
+        and _extract_endpoint_field(node, call).items() <= fact.body.items()
+    )
 
-    One that would get the fact refused is ignored.
+
+def _extract_endpoint_field(node: Node, call: WhooshRequest) -> dict[str, str]:
+    """Return the field `endpoint` of a request, if agents are discovered.
+
+    It tells the leader whose health it can check at that address.
+
+    Ignore an endpoint that would get the fact refused.
     """
     base = parse_base_url(lenient.get_text(call.document, "endpoint")) if node.config.whoosh.discover else None
     if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
@@ -95,47 +111,52 @@ def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
     return {"endpoint": base}
 
 
-def _is_recent(node: Node, held: Known) -> bool:
-    """Whether a fact about an agent needs no renewal yet."""
+def _is_fact_fresh(node: Node, held: StoredFact) -> bool:
+    """Return whether an agent's fact needs no renewal yet."""
     return node.signer.now_ms < held.expires_at - node.config.whoosh.agent_seconds * 1000 * 2 // 3
 
 
-async def _report(
-    request: web.Request, call: Call, content_of: ContentOf, tries: int = 4
-) -> tuple[Known | None, Answer | None]:
-    """Record a fact about an agent. Returns the one that was stored before, and no answer if that says the same and is
-    still recent.
+async def _submit_agent_fact(
+    request: web.Request, call: WhooshRequest, content_of: AgentFactBuilder, tries: int = 4
+) -> tuple[StoredFact | None, Answer | None]:
+    """Submit a fact about an agent.
 
-    The fact is refused if another request of the agent came first. Then it is made anew, from what that one stored.
+    Return the previous fact and the outcome. The outcome is None if the previous fact has the same content and is still
+    fresh.
+
+    The fact is refused if another request of the agent came first. It is then built again from the fact that the other
+    request stored.
     """
-    node = request.app[NODE]
-    missing = await node.reader.read("linearizable", deadline(request))
+    node = request.app[NODE_APP_KEY]
+    missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return None, missing
-    held, life_ms = _fact(node, call.principal), node.config.whoosh.agent_seconds * 1000
-    body = content_of(held)
-    if held is not None and held.body == body and _is_recent(node, held):
-        return held, None
-    item = node.signer.sign_fact(KIND, call.principal, body, lives_ms=life_ms)
-    [admitted] = await checks.admit(request, node.admission.check_fact, [msgspec.json.decode(item.sent)])
-    [answer] = await transition.submit(request, [admitted])
+    previous_fact, life_ms = _get_agent_fact(node, call.principal), node.config.whoosh.agent_seconds * 1000
+    body = content_of(previous_fact)
+    if previous_fact is not None and previous_fact.body == body and _is_fact_fresh(node, previous_fact):
+        return previous_fact, None
+    item = node.signer.sign_fact(AGENT_FACT_KIND, call.principal, body, lives_ms=life_ms)
+    [admitted] = await checks.check_documents(request, node.admission.check_fact, [msgspec.json.decode(item.sent)])
+    [answer] = await transition.submit_admitted_items(request, [admitted])
     if tries > 1 and isinstance(answer, Refused) and answer.code is Code.FACT_REFUSED:
-        return await _report(request, call, content_of, tries - 1)
-    return held, answer
+        return await _submit_agent_fact(request, call, content_of, tries - 1)
+    return previous_fact, answer
 
 
-def registration(call: Call) -> dict[str, Any]:
-    """The content of the `agent` fact for a registration."""
-    said, word, address = call.document, limits.NAME_CHARS_MAX, limits.ADDRESS_CHARS_MAX
-    can, dialled = limits.AGENT_CAPABILITIES_MAX, limits.AGENT_ADDRESSES_MAX
-    agent = Agent(
-        name=lenient.get_text(said, "agent_name", "name", "display_name", max_chars=word) or call.agent,
-        capabilities=lenient.get_text_list(said, "capabilities", "skills", "expertise", max_count=can, max_chars=word),
-        endpoint=lenient.get_text(said, "endpoint", "url", "http_endpoint", "address", max_chars=address),
-        multiaddrs=lenient.get_text_list(said, "multiaddrs", "addresses", max_count=dialled, max_chars=address),
-        transport=lenient.get_text(said, "transport", "transport_preference", max_chars=word),
-        certificate_hash=lenient.get_text(said, "certificate_hash", "cert_hash", max_chars=word),
-        status=lenient.get_text(said, "status", "state", max_chars=word),
+def build_registration_fact(call: WhooshRequest) -> dict[str, Any]:
+    """Build the content of the `agent` fact for a registration."""
+    fields, name_chars_max, address = call.document, limits.NAME_CHARS_MAX, limits.ADDRESS_CHARS_MAX
+    capabilities_max, addresses_max = limits.AGENT_CAPABILITIES_MAX, limits.AGENT_ADDRESSES_MAX
+    agent = AgentPresenceFact(
+        name=lenient.get_text(fields, "agent_name", "name", "display_name", max_chars=name_chars_max) or call.agent_id,
+        capabilities=lenient.get_text_list(
+            fields, "capabilities", "skills", "expertise", max_count=capabilities_max, max_chars=name_chars_max
+        ),
+        endpoint=lenient.get_text(fields, "endpoint", "url", "http_endpoint", "address", max_chars=address),
+        multiaddrs=lenient.get_text_list(fields, "multiaddrs", "addresses", max_count=addresses_max, max_chars=address),
+        transport=lenient.get_text(fields, "transport", "transport_preference", max_chars=name_chars_max),
+        certificate_hash=lenient.get_text(fields, "certificate_hash", "cert_hash", max_chars=name_chars_max),
+        status=lenient.get_text(fields, "status", "state", max_chars=name_chars_max),
     )
     return {name: list(value) if isinstance(value, tuple) else value for name, value in asdict(agent).items()}
 
@@ -143,58 +164,64 @@ def registration(call: Call) -> dict[str, Any]:
 # --- reads ------------------------------------------------------------------------------------------------------------
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_agents(request: web.Request) -> web.Response:
-    """All agents, including those that went offline lately."""
-    node = request.app[NODE]
-    shown, counts = reading.page(request, registered(node))
-    return responses.ok({"agents": [_view(node, known) for known in shown], **counts})
+    """Respond with all agents, including those that recently went offline."""
+    node = request.app[NODE_APP_KEY]
+    shown, counts = reading.paginate_rows(request, list_agent_facts(node))
+    return responses.build_ok_response({"agents": [_build_agent_row(node, known) for known in shown], **counts})
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_bootstrap_peers(request: web.Request) -> web.Response:
-    """The agents that gave an address, as entry points to the mesh."""
-    return responses.ok({"bootstrap_peers": _bootstrap_peers(request.app[NODE])})
+    """Respond with the agents that gave an address, as entry points to the mesh."""
+    return responses.build_ok_response({"bootstrap_peers": _list_bootstrap_peers(request.app[NODE_APP_KEY])})
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_topology(request: web.Request) -> web.Response:
-    """The agents that are online, and the members of each council."""
-    node = request.app[NODE]
-    index = await reading.projects(request)
+    """Respond with the agents that are online, and the members of each council."""
+    node = request.app[NODE_APP_KEY]
+    index = await reading.refresh_project_index(request)
     rows = [
-        {"council_id": name, "members": [reading.agent(each.principal) for each in index.regions(name).council.members]}
+        {
+            "council_id": name,
+            "members": [reading.format_agent_name(each.principal) for each in index.regions(name).council.members],
+        }
         for name in index.with_council
     ]
-    return responses.ok({"nodes": _peers(node), "councils": rows})
+    return responses.build_ok_response({"nodes": _list_online_peers(node), "councils": rows})
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_assignment(request: web.Request) -> web.Response:
-    """The council roles of one agent, and the entry points to the mesh. 404 if the agent never registered."""
-    node, agent = request.app[NODE], request.match_info["agent"]
-    known = _fact(node, PREFIX + agent)
+    """Respond with one agent's council roles, and the entry points to the mesh.
+
+    Respond with 404 if the agent never registered.
+    """
+    node, agent = request.app[NODE_APP_KEY], request.match_info["agent"]
+    known = _get_agent_fact(node, PREFIX + agent)
     if known is None:
-        return responses.refuse(Code.NOT_FOUND, f"there is no agent {agent[:120]}")
-    index = await reading.projects(request)
+        return responses.build_refusal_response(Code.NOT_FOUND, f"there is no agent {agent[:120]}")
+    index = await reading.refresh_project_index(request)
     seats = [
-        _assigned(node, agent, name, member.role)
+        _build_assignment_row(node, agent, name, member.role)
         for name in index.find_by_council_member(known.subject)
         for member in index.regions(name).council.members
         if member.principal == known.subject
     ]
-    return responses.ok(
+    return responses.build_ok_response(
         {
             "agent_id": agent,
             "config_epoch": node.machine.registry.cluster.members.config_epoch,
             "assignments": seats,
-            "bootstrap_peers": _bootstrap_peers(node),
+            "bootstrap_peers": _list_bootstrap_peers(node),
         }
     )
 
 
-def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, Any]:
-    regions = state.as_project((node.machine.project(project_id) or state.absent(project_id)).regions)
+def _build_assignment_row(node: Node, agent: str, project_id: str, role: str) -> dict[str, Any]:
+    regions = state.as_project((node.machine.project(project_id) or state.build_absent_project(project_id)).regions)
     return {
         "project_id": project_id,
         "council_id": project_id,
@@ -204,51 +231,51 @@ def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, A
     }
 
 
-def registered(node: Node) -> list[Known]:
-    """The newest fact about each agent, by principal."""
-    return [known for _, known in sorted(node.machine.registry.facts.entries.where(_is_about_agent))]
+def list_agent_facts(node: Node) -> list[StoredFact]:
+    """Return the newest fact about each agent, sorted by principal."""
+    return [known for _, known in sorted(node.machine.registry.facts.entries.iter_matching(_is_agent_fact))]
 
 
-def _is_about_agent(known: Known) -> bool:
-    return known.kind == KIND
+def _is_agent_fact(known: StoredFact) -> bool:
+    return known.kind == AGENT_FACT_KIND
 
 
-def _fact(node: Node, principal: str) -> Known | None:
-    return node.machine.registry.fact(KIND, principal)
+def _get_agent_fact(node: Node, principal: str) -> StoredFact | None:
+    return node.machine.registry.fact(AGENT_FACT_KIND, principal)
 
 
-def _said(known: Known) -> Agent:
-    return msgspec.convert(known.body, facts.Agent)
+def _decode_agent_fact(known: StoredFact) -> AgentPresenceFact:
+    return msgspec.convert(known.body, facts.AgentPresenceFact)
 
 
-def _view(node: Node, known: Known) -> dict[str, Any]:
-    said = _said(known)
+def _build_agent_row(node: Node, known: StoredFact) -> dict[str, Any]:
+    agent = _decode_agent_fact(known)
     return {
-        "agent_id": reading.agent(known.subject),
-        "name": said.name,
-        "capabilities": list(said.capabilities),
-        "endpoint": said.endpoint or None,
-        "status": (said.status or "online") if node.signer.now_ms < known.expires_at else "offline",
-        "last_seen": time_text(known.observed_at),
+        "agent_id": reading.format_agent_name(known.subject),
+        "name": agent.name,
+        "capabilities": list(agent.capabilities),
+        "endpoint": agent.endpoint or None,
+        "status": (agent.status or "online") if node.signer.now_ms < known.expires_at else "offline",
+        "last_seen": format_timestamp(known.observed_at),
     }
 
 
-def _peers(node: Node) -> list[dict[str, Any]]:
-    """The agents that are online."""
+def _list_online_peers(node: Node) -> list[dict[str, Any]]:
+    """Return a peer row for each agent that is online."""
     now_ms = node.signer.now_ms
-    return [_peer(known) for known in registered(node) if now_ms < known.expires_at]
+    return [_build_peer_row(known) for known in list_agent_facts(node) if now_ms < known.expires_at]
 
 
-def _bootstrap_peers(node: Node) -> list[dict[str, Any]]:
-    return [peer for peer in _peers(node) if peer["multiaddrs"] or peer["endpoint"]]
+def _list_bootstrap_peers(node: Node) -> list[dict[str, Any]]:
+    return [peer for peer in _list_online_peers(node) if peer["multiaddrs"] or peer["endpoint"]]
 
 
-def _peer(known: Known) -> dict[str, Any]:
-    said = _said(known)
+def _build_peer_row(known: StoredFact) -> dict[str, Any]:
+    agent = _decode_agent_fact(known)
     return {
-        "agent_id": reading.agent(known.subject),
-        "transport": said.transport or "tcp",
-        "certificate_hash": said.certificate_hash or None,
-        "multiaddrs": list(said.multiaddrs),
-        "endpoint": said.endpoint or None,
+        "agent_id": reading.format_agent_name(known.subject),
+        "transport": agent.transport or "tcp",
+        "certificate_hash": agent.certificate_hash or None,
+        "multiaddrs": list(agent.multiaddrs),
+        "endpoint": agent.endpoint or None,
     }

@@ -1,4 +1,4 @@
-"""Design Briefs: issues in Gitea that begin a project with a council."""
+"""Handles Design Briefs, which are Gitea issues that start a project with a council."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from aiohttp import web
 
 from cluster.agents.forges.webhooks import IssueEvent
 from cluster.http import responses
-from cluster.http.request import NODE, deadline
+from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, councils, issues, projects
-from cluster.http.whoosh.adapter import Call
-from cluster.http.whoosh.councils import Opportunity
-from cluster.network.repositories import place
+from cluster.http.whoosh.adapter import WhooshRequest
+from cluster.http.whoosh.councils import CouncilRequest
+from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings
@@ -20,70 +20,79 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
 
-LABEL = "chorus-entrypoint"
-TITLE = "design brief"
+BRIEF_ISSUE_LABEL = "chorus-entrypoint"
+BRIEF_TITLE_KEYWORD = "design brief"
 
 
-def is_brief(event: IssueEvent) -> bool:
-    """Whether an issue is an open Design Brief."""
-    return event.is_open and LABEL in event.labels and TITLE in lenient.get_text(event.issue, "title").lower()
+def is_design_brief(event: IssueEvent) -> bool:
+    """Return whether an issue is an open Design Brief."""
+    return (
+        event.is_open
+        and BRIEF_ISSUE_LABEL in event.labels
+        and BRIEF_TITLE_KEYWORD in lenient.get_text(event.issue, "title").lower()
+    )
 
 
-async def begin(request: web.Request, call: Call, event: IssueEvent) -> web.Response:
-    """PROJECT_CREATED for a Design Brief."""
-    node = request.app[NODE]
-    missing = await node.reader.read("linearizable", deadline(request))
+async def create_project_from_brief(request: web.Request, call: WhooshRequest, event: IssueEvent) -> web.Response:
+    """Propose PROJECT_CREATED for a Design Brief."""
+    node = request.app[NODE_APP_KEY]
+    missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
-        return responses.respond(missing)
-    project_id = _known_as(node, event) or project_of(event)
-    wanted = brief(node.config.whoosh, node.signer.now_ms, event)
-    response = await adapter.propose(
-        request, call, project_id, lambda project: projects.new(project, wanted), is_current=True
+        return responses.build_outcome_response(missing)
+    project_id = _find_project_with_old_id(node, event) or derive_brief_project_id(event)
+    wanted = build_brief_council(node.config.whoosh, node.signer.now_ms, event)
+    response = await adapter.propose_and_respond(
+        request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )
     if response.status == HTTPStatus.CONFLICT and lenient.get_text(call.document, "action") != "opened":
-        return responses.ignored("the project of this issue exists already")  # Gitea reports every later change, too
+        return responses.build_ignored_response(
+            "the project of this issue exists already"
+        )  # Gitea reports every later change, too
     return response
 
 
-def project_of(event: IssueEvent) -> str:
-    """The id of the project that an issue begins: ``OWNER.REPOSITORY-NUMBER``. If the owner's name has a dot, another
-    repository could have that one, too, so a hash follows.
+def derive_brief_project_id(event: IssueEvent) -> str:
+    """Return the id of the project that an issue starts, which is ``OWNER.REPOSITORY-NUMBER``.
+
+    If the owner's name has a dot, another repository could have the same id, so a hash is appended.
 
     Raises:
-        Malformed: the issue or its repository is not named.
+        Malformed: The issue has no number, or its repository has no name.
     """
-    full = _full_name(event)
+    full = _get_repository_full_name(event)
     has_dot = "." in full.partition("/")[0] and "/" in full
     return lenient.derive_project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
 
 
-def _known_as(node: Node, event: IssueEvent) -> str | None:
-    """The project that an earlier release made for this issue, under an id without a hash."""
-    project = node.machine.project(lenient.derive_project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
+def _find_project_with_old_id(node: Node, event: IssueEvent) -> str | None:
+    """Return the id of the project that an earlier release created for this issue, under an id without a hash."""
+    project = node.machine.project(
+        lenient.derive_project_id(f"{_get_repository_full_name(event).replace('/', '.')}-{event.number}")
+    )
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
-    here = map(place, issues.repositories({"repository": event.repository}))
-    return project.id if place(project.regions.meta.repository) in here else None
+    here = map(normalize_repository_address, issues.list_repository_urls({"repository": event.repository}))
+    return project.id if normalize_repository_address(project.regions.meta.repository) in here else None
 
 
-def _full_name(event: IssueEvent) -> str:
+def _get_repository_full_name(event: IssueEvent) -> str:
     name = lenient.get_text(event.repository, "name")
     if not name or not event.number:
         raise Malformed("the issue has no number, or its repository no name")
     return (lenient.get_text(event.repository, "full_name") or name).lower()
 
 
-def brief(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> Opportunity:
-    """The council for an issue, with the configured core and optional roles.
+def build_brief_council(whoosh: WhooshSettings, now_ms: int, event: IssueEvent) -> CouncilRequest:
+    """Build the council request for an issue, with the configured core and optional roles.
 
     Raises:
-        Malformed: the issue is too long.
+        Malformed: The issue is too long.
     """
     text = lenient.get_text(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
     optional = [name for name, profile in whoosh.profiles.items() if not profile.core]
     asked = {
         "brief": f"{lenient.get_text(event.issue, 'title')}\n\n{text}".strip(),
-        "repository": (*issues.repositories({"repository": event.repository}), "")[0],
+        "repository": (*issues.list_repository_urls({"repository": event.repository}), "")[0],
         "optional_roles": [{"role_name": name} for name in optional],
     }
-    return councils.opportunity(whoosh, now_ms, asked)
+    return councils.parse_council_request(whoosh, now_ms, asked)

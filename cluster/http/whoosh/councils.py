@@ -1,8 +1,8 @@
-"""WHOOSH's routes for councils: opportunities, claims and status. A council has the id of its project.
+"""Serves WHOOSH's routes for councils: opportunities, claims and status. A council has the id of its project.
 
-An opportunity creates its project with the roles if it does not exist yet, and the leader does the rest; for a known
-project it opens an election. Either way the cluster forms the council: the leader asks agents, the members vote
-(cluster/node/automatic_votes.py). A claim is answered with the profile of its role.
+An opportunity creates its project with the roles if the project does not exist yet, and the leader does the rest. For a
+known project, it opens an election. Either way the cluster forms the council: the leader asks agents, and the members
+vote (cluster/node/automatic_votes.py). The response to a claim holds the profile of its role.
 """
 
 from __future__ import annotations
@@ -13,9 +13,15 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.request import NODE, deadline
+from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, agents, descriptions, reading
-from cluster.http.whoosh.adapter import AlreadyDone, Call, Decision, Generation, Intent
+from cluster.http.whoosh.adapter import (
+    AlreadyDone,
+    IdempotencyGeneration,
+    RequestDecision,
+    TransitionIntent,
+    WhooshRequest,
+)
 from cluster.node.automatic_votes import build_council_inputs, formation_inputs
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -23,18 +29,20 @@ from cluster.providers.role_profiles import RoleProfile, resolve_profile
 from cluster.providers.whoosh_settings import WhooshSettings, council_address, project_name
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
-from swoosh.regions.council import roles_of
+from swoosh.regions.council import list_claimable_roles
 from swoosh.state import Council, Formation, Project, ProjectRegions, as_project
 
 LOAD_SECONDS, LOOK_SECONDS = 5.0, 0.05
-_ROLES = ("core_roles", "roles", "planned_roles")
+_ROLE_LIST_FIELDS = ("core_roles", "roles", "planned_roles")
 
 
-class Opportunity(NamedTuple):
-    """A council to form: its purpose, its roles, and until when agents are asked (milliseconds since 1970). `late` says
-    that this time is over, so that nobody would be asked. `warnings` name what the request said and is not kept.
+class CouncilRequest(NamedTuple):
+    """Describes a council to form: its purpose, its roles, and until when agents are asked (milliseconds since 1970).
+
+    `late` is set if that time has passed, so that nobody would be asked. `warnings` name the values of the request that
+    are not stored.
     """
 
     brief: str
@@ -46,58 +54,66 @@ class Opportunity(NamedTuple):
 
 
 async def post_opportunity(request: web.Request) -> web.Response:
-    """PROJECT_CREATED for a new project, COUNCIL_PROFILES_LOADED for a known one."""
-    call = await adapter.read(request, "developer", "service")
-    node, said = request.app[NODE], call.document
-    project_id = lenient.derive_project_id(lenient.get_text(said, "council_id", "project_id", "project_name", "name"))
-    wanted = requested(node, project_id, said)
-    return await adapter.propose(request, call, project_id, lambda project: _intent(node, project, wanted))
+    """Propose PROJECT_CREATED for a new project, or COUNCIL_PROFILES_LOADED for a known one."""
+    call = await adapter.read_whoosh_request(request, "developer", "service")
+    node, fields = request.app[NODE_APP_KEY], call.document
+    project_id = lenient.derive_project_id(lenient.get_text(fields, "council_id", "project_id", "project_name", "name"))
+    wanted = parse_council_with_descriptions(node, project_id, fields)
+    return await adapter.propose_and_respond(
+        request, call, project_id, lambda project: _decide_opportunity(node, project, wanted)
+    )
 
 
-def requested(node: Node, project_id: str, said: Mapping[str, Any]) -> Opportunity:
-    """Read the requested council from a body, with the project's name and the descriptions of its roles.
+def parse_council_with_descriptions(node: Node, project_id: str, said: Mapping[str, Any]) -> CouncilRequest:
+    """Parse the requested council from a body, including the project's name and the descriptions of its roles.
 
     Raises:
-        Malformed: as `opportunity` does.
+        Malformed: `parse_council_request` refuses the body.
     """
-    wanted = opportunity(node.config.whoosh, node.signer.now_ms, said)
+    wanted = parse_council_request(node.config.whoosh, node.signer.now_ms, said)
     listed = (*lenient.get_object_list(said, "core_roles", "roles"), *lenient.get_object_list(said, "optional_roles"))
-    roles = {role: descriptions.of_role(role, each) for each in listed if (role := _role_name(each))}
+    roles = {
+        role: descriptions.parse_role_description(role, each) for each in listed if (role := _read_role_name(each))
+    }
     name, scanner = lenient.get_text(said, "project_name", "name"), node.secret_check.scanner
-    formation, warnings = descriptions.storable(
+    formation, warnings = descriptions.add_storable_descriptions(
         wanted.formation, "" if name == project_id else name, tuple(roles.values()), node.chart, scanner
     )
     return wanted._replace(formation=formation, warnings=warnings)
 
 
-def opportunity(whoosh: WhooshSettings, now_ms: int, said: Mapping[str, Any]) -> Opportunity:
-    """Read the requested council from a body. If it names no roles, the configured core roles are used.
+def parse_council_request(whoosh: WhooshSettings, now_ms: int, said: Mapping[str, Any]) -> CouncilRequest:
+    """Parse the requested council from a body. If it names no roles, use the configured core roles.
 
     Raises:
-        Malformed: there are no roles to fill, or a name is not valid.
+        Malformed: There are no roles to fill, or a name is not valid.
     """
     listed = lenient.get_object_list(said, "core_roles", "roles")
     named = dict.fromkeys(
-        [name for each in listed if (name := _role_name(each))]
-        + list(lenient.get_text_list(said, *_ROLES, max_count=limits.ROLES_MAX))
+        [name for each in listed if (name := _read_role_name(each))]
+        + list(lenient.get_text_list(said, *_ROLE_LIST_FIELDS, max_count=limits.ROLES_MAX))
     )
-    optional = {name for each in lenient.get_object_list(said, "optional_roles") if (name := _role_name(each))}
+    optional = {name for each in lenient.get_object_list(said, "optional_roles") if (name := _read_role_name(each))}
     optional |= set(lenient.get_text_list(said, "optional_roles", max_count=limits.ROLES_MAX))
-    optional |= {name for each in listed if lenient.is_false(each, "required") and (name := _role_name(each))}
-    if not named and (unread := next((each for each in _ROLES if said.get(each)), None)):
+    optional |= {name for each in listed if lenient.is_false(each, "required") and (name := _read_role_name(each))}
+    if not named and (unread := next((each for each in _ROLE_LIST_FIELDS if said.get(each)), None)):
         raise Malformed(f"{unread}: expected roles with a role_name, got {str(said[unread])[:80]}")
-    roles = tuple(name for name in named if name not in optional) or _core(whoosh)
+    roles = tuple(name for name in named if name not in optional) or _get_configured_core_roles(whoosh)
     until_ms = lenient.get_time_ms(said, "formation_deadline")
     if not until_ms:
         until_ms = now_ms + whoosh.formation_seconds * 1000
-    late = "" if until_ms > now_ms else f"formation_deadline: {time_text(until_ms)} is over, so no agent would be asked"
+    late = (
+        ""
+        if until_ms > now_ms
+        else f"formation_deadline: {format_timestamp(until_ms)} is over, so no agent would be asked"
+    )
     brief = lenient.get_text(said, "project_brief", "brief", "description", max_chars=limits.BRIEF_CHARS_MAX)
     name = lenient.get_text(said, "project_name", "name")
     where = lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=limits.ADDRESS_CHARS_MAX)
-    return Opportunity(brief or name, where, roles, Formation(tuple(sorted(optional)), until_ms), late)
+    return CouncilRequest(brief or name, where, roles, Formation(tuple(sorted(optional)), until_ms), late)
 
 
-def _core(whoosh: WhooshSettings) -> tuple[str, ...]:
+def _get_configured_core_roles(whoosh: WhooshSettings) -> tuple[str, ...]:
     core = tuple(name for name, profile in whoosh.profiles.items() if profile.core)
     if not core:
         reason = "the request names no core_roles, and this node's role file (whoosh.roles) has no core role"
@@ -105,52 +121,62 @@ def _core(whoosh: WhooshSettings) -> tuple[str, ...]:
     return core
 
 
-def _role_name(role: Mapping[str, Any]) -> str:
+def _read_role_name(role: Mapping[str, Any]) -> str:
     name = lenient.get_text(role, "role_name", "name", "role", max_chars=limits.NAME_CHARS_MAX)
     if name and not lenient.is_name(name):
         raise Malformed(f"role_name: expected printable ASCII characters without spaces, got {name[:80]!r}")
     return name
 
 
-def _intent(node: Node, project: Project, wanted: Opportunity) -> Intent | web.Response:
-    """The election that this request opens or has opened. After another election, the same request opens a new one."""
+def _decide_opportunity(node: Node, project: Project, wanted: CouncilRequest) -> TransitionIntent | web.Response:
+    """Return the transition for the election that this request opens or has opened.
+
+    After another election, the same request opens a new one.
+    """
     regions = as_project(project.regions)
     election = regions.council.election
     generation, repeats = (election + 1,), ((election,),)
     if regions.meta.phase == "ABSENT":
-        return created(project.id, wanted, generation, repeats)
+        return build_creation_intent(project.id, wanted, generation, repeats)
     if regions.council.electorate and regions.council.formation is None:
         do = "somebody with a key signs COUNCIL_PROFILES_LOADED, which names the electors"
-        return responses.conflict(f"{project.id} has electors of its own, and the nodes would replace them", help=do)
+        return responses.build_conflict_response(
+            f"{project.id} has electors of its own, and the nodes would replace them", help=do
+        )
     inputs, says = (
         build_council_inputs(node.machine.registry, wanted.roles, wanted.formation),
-        _said(project.id, wanted),
+        _build_response_fields(project.id, wanted),
     )
-    asked = _asked(project.id, wanted)
-    return Intent("COUNCIL_PROFILES_LOADED", inputs, generation, repeats, says, asked=asked, late=wanted.late)
+    asked = _build_idempotency_content(project.id, wanted)
+    return TransitionIntent("COUNCIL_PROFILES_LOADED", inputs, generation, repeats, says, asked=asked, late=wanted.late)
 
 
-def created(
-    project_id: str, wanted: Opportunity, generation: Generation = (), repeats: tuple[Generation, ...] = ()
-) -> Intent:
-    """The transition for a new project whose council the cluster forms."""
-    says, asked = _said(project_id, wanted), _asked(project_id, wanted)
+def build_creation_intent(
+    project_id: str,
+    wanted: CouncilRequest,
+    generation: IdempotencyGeneration = (),
+    repeats: tuple[IdempotencyGeneration, ...] = (),
+) -> TransitionIntent:
+    """Build the PROJECT_CREATED transition for a new project whose council the cluster forms."""
+    says, asked = _build_response_fields(project_id, wanted), _build_idempotency_content(project_id, wanted)
     inputs = {**asked, "formation": formation_inputs(wanted.formation)}
-    return Intent("PROJECT_CREATED", inputs, generation, repeats, says, created=True, asked=asked, late=wanted.late)
+    return TransitionIntent(
+        "PROJECT_CREATED", inputs, generation, repeats, says, created=True, asked=asked, late=wanted.late
+    )
 
 
-def _asked(project_id: str, wanted: Opportunity) -> dict[str, Any]:
-    """The request's content for its idempotency key. It does not depend on whether the project exists by now."""
+def _build_idempotency_content(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
+    """Return the request's content for its idempotency key. It does not depend on whether the project exists by now."""
     roles = list(wanted.roles)
     return {"brief": wanted.brief or project_id, "repository": wanted.repository, "planned_roles": roles}
 
 
-def _said(project_id: str, wanted: Opportunity) -> dict[str, Any]:
+def _build_response_fields(project_id: str, wanted: CouncilRequest) -> dict[str, Any]:
     return {
         "council_id": project_id,
         "project_id": project_id,
         "status": "forming",
-        "formation_deadline": time_text(wanted.formation.until_ms),
+        "formation_deadline": format_timestamp(wanted.formation.until_ms),
         "ucxl_address": council_address(project_id),
         **({"warnings": list(wanted.warnings)} if wanted.warnings else {}),
     }
@@ -160,68 +186,82 @@ def _said(project_id: str, wanted: Opportunity) -> dict[str, Any]:
 
 
 async def post_claim(request: web.Request) -> web.Response:
-    """COUNCIL_ROLE_CLAIMED: 201 the first time, 200 if repeated by the same agent, 409 if taken, 404 if unknown."""
-    call = await adapter.read_for_agent(request)
+    """Propose COUNCIL_ROLE_CLAIMED.
+
+    Respond with 201 the first time, 200 if the same agent repeats the claim, 409 if the role is taken, and 404 if it is
+    unknown.
+    """
+    call = await adapter.read_agent_request(request)
     role = lenient.get_text(call.document, "role_name", "role", max_chars=limits.NAME_CHARS_MAX)
     if not role:
         raise Malformed("role_name: name the role to claim")
-    node, project_id = request.app[NODE], lenient.derive_project_id(request.match_info["id"])
-    if (failed := await agents.note_request(request, call)) is not None:
+    node, project_id = request.app[NODE_APP_KEY], lenient.derive_project_id(request.match_info["id"])
+    if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
-    await _roles_are_loaded(request, project_id, role)
-    return await adapter.propose(request, call, project_id, lambda project: _claim(node, project, call, role))
+    await _wait_for_council_roles(request, project_id, role)
+    return await adapter.propose_and_respond(
+        request, call, project_id, lambda project: _decide_role_claim(node, project, call, role)
+    )
 
 
-async def _roles_are_loaded(request: web.Request, project_id: str, role: str) -> None:
-    """Wait a moment for the roles of a new council: agents may claim one as soon as the project is created."""
-    node = request.app[NODE]
-    until = min(deadline(request), node.clock.monotonic() + LOAD_SECONDS)
+async def _wait_for_council_roles(request: web.Request, project_id: str, role: str) -> None:
+    """Wait a moment for the roles of a new council, because agents may claim one as soon as the project is created."""
+    node = request.app[NODE_APP_KEY]
+    until = min(get_request_deadline(request), node.clock.monotonic() + LOAD_SECONDS)
     if await node.reader.read("linearizable", until) is None:
-        while node.clock.monotonic() < until and _is_planned(node.machine.project(project_id), role):
+        while node.clock.monotonic() < until and _is_role_pending(node.machine.project(project_id), role):
             await node.clock.sleep(LOOK_SECONDS)
 
 
-def _is_planned(project: Project | None, role: str) -> bool:
-    """Whether a council will have a role that it does not have yet."""
+def _is_role_pending(project: Project | None, role: str) -> bool:
+    """Return whether the council will have this role but does not have it yet."""
     regions = None if project is None else project.regions
     if not isinstance(regions, ProjectRegions) or regions.lifecycle.phase == "TERMINATED":
         return False
     meta, council = regions.meta, regions.council
     optional = () if meta.formation is None else meta.formation.optional_roles
-    return council.phase == "PLAN_ROLES" and role in (*meta.planned_roles, *optional) and role not in roles_of(council)
+    return (
+        council.phase == "PLAN_ROLES"
+        and role in (*meta.planned_roles, *optional)
+        and role not in list_claimable_roles(council)
+    )
 
 
-def _claim(node: Node, project: Project, call: Call, role: str) -> Decision:
+def _decide_role_claim(node: Node, project: Project, call: WhooshRequest, role: str) -> RequestDecision:
     regions = project.regions
     if not isinstance(regions, ProjectRegions) or regions.meta.phase == "ABSENT":
-        return responses.refuse(Code.NOT_FOUND, f"there is no council {project.id}")
+        return responses.build_refusal_response(Code.NOT_FOUND, f"there is no council {project.id}")
     council = regions.council
-    known = role in (*roles_of(council), *(member.role for member in council.members))
-    if not known and not _is_planned(project, role):
-        return responses.missing_part(f"council {project.id} has no role {role}; it has {_listed(council)}")
-    says = _claimed(node, project.id, regions, role, call.agent)
-    holder = _holder(council, role)
+    known = role in (*list_claimable_roles(council), *(member.role for member in council.members))
+    if not known and not _is_role_pending(project, role):
+        return responses.build_authoritative_404(
+            f"council {project.id} has no role {role}; it has {_format_role_list(council)}"
+        )
+    says = _build_claim_fields(node, project.id, regions, role, call.agent_id)
+    holder = _find_role_holder(council, role)
     generation = (council.election, council.releases.get(role, 0))
     if holder == call.principal:  # a member keeps its claim when another one is replaced in a new election
         return AlreadyDone(says, ((election, generation[1]) for election in range(council.election, 0, -1)))
     if holder:
-        return responses.conflict(f"role {role} of council {project.id} is taken by {reading.agent(holder)}")
-    inputs = {"role": role, "agent": call.agent}
-    return Intent("COUNCIL_ROLE_CLAIMED", inputs, generation, says=says, created=True)
+        return responses.build_conflict_response(
+            f"role {role} of council {project.id} is taken by {reading.format_agent_name(holder)}"
+        )
+    inputs = {"role": role, "agent": call.agent_id}
+    return TransitionIntent("COUNCIL_ROLE_CLAIMED", inputs, generation, says=says, created=True)
 
 
-def _holder(council: Council, role: str) -> str:
-    """The principal that claims a role or holds it; empty if the role is open."""
+def _find_role_holder(council: Council, role: str) -> str:
+    """Return the principal that claims or holds a role, or an empty string if the role is open."""
     seated = {member.role: member.principal for member in council.members}
     claim = council.claims.get(role)
     return seated.get(role, "") if claim is None else claim.principal
 
 
-def _listed(council: Council) -> str:
-    return ", ".join(roles_of(council)) or "none yet: its profiles are not loaded"
+def _format_role_list(council: Council) -> str:
+    return ", ".join(list_claimable_roles(council)) or "none yet: its profiles are not loaded"
 
 
-def _claimed(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
+def _build_claim_fields(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
     profile = resolve_profile(regions, role, node.config.whoosh.profiles)
     return {
         "council_id": project_id,
@@ -231,22 +271,22 @@ def _claimed(node: Node, project_id: str, regions: ProjectRegions, role: str, ag
         "ucxl_address": council_address(project_id, agent, role),
         "role_profile": profile.claim_fields,
         "council_brief": None,
-        "assigned_at": time_text(node.signer.now_ms),
+        "assigned_at": format_timestamp(node.signer.now_ms),
     }
 
 
 # --- reads ------------------------------------------------------------------------------------------------------------
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_council(request: web.Request) -> web.Response:
-    """The status of a council and its members."""
-    return await reading.of_project(request, council, "council")
+    """Respond with the status of a council and its members."""
+    return await reading.serve_project_view(request, build_council_view, "council")
 
 
-def council(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """A council's status in WHOOSH's format."""
-    held, wanted = regions.council, regions.council.formation or regions.meta.formation
+def build_council_view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
+    """Describe a council's status in WHOOSH's format."""
+    council_region, wanted = regions.council, regions.council.formation or regions.meta.formation
     optional = wanted.optional_roles if wanted is not None else ()
     profiles = node.config.whoosh.profiles
     return {
@@ -255,19 +295,24 @@ def council(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, A
         "project_name": project_name(project_id, regions),
         "repository": regions.meta.repository,
         "project_brief": regions.meta.brief,
-        "status": _status(regions),
-        "phase": held.phase,
-        "election": held.election,
-        "core_roles": [_role(regions, profiles, name) for name in held.planned_roles or regions.meta.planned_roles],
-        "optional_roles": [_role(regions, profiles, name, required=False) for name in optional],
-        "members": [{"role_name": m.role, "agent_id": reading.agent(m.principal)} for m in held.members],
-        "member_set_hash": held.member_set_hash or None,
-        "formation_deadline": time_text(wanted.until_ms) if wanted is not None and wanted.until_ms else None,
+        "status": _derive_council_status(regions),
+        "phase": council_region.phase,
+        "election": council_region.election,
+        "core_roles": [
+            _build_role_row(regions, profiles, name)
+            for name in council_region.planned_roles or regions.meta.planned_roles
+        ],
+        "optional_roles": [_build_role_row(regions, profiles, name, required=False) for name in optional],
+        "members": [
+            {"role_name": m.role, "agent_id": reading.format_agent_name(m.principal)} for m in council_region.members
+        ],
+        "member_set_hash": council_region.member_set_hash or None,
+        "formation_deadline": format_timestamp(wanted.until_ms) if wanted is not None and wanted.until_ms else None,
         "ucxl_address": council_address(project_id),
     }
 
 
-def _status(regions: ProjectRegions) -> str:
+def _derive_council_status(regions: ProjectRegions) -> str:
     if regions.lifecycle.phase == "TERMINATED":
         return "closed"
     return {"PLAN_ROLES": "planned", "ELECT": "forming", "TOOLING_SYNC": "formed", "READY": "active"}[
@@ -275,39 +320,39 @@ def _status(regions: ProjectRegions) -> str:
     ]
 
 
-def _role(
+def _build_role_row(
     regions: ProjectRegions, profiles: Mapping[str, RoleProfile], name: str, *, required: bool = True
 ) -> dict[str, Any]:
-    profile, holder = resolve_profile(regions, name, profiles), _holder(regions.council, name)
+    profile, holder = resolve_profile(regions, name, profiles), _find_role_holder(regions.council, name)
     seated = any(member.role == name for member in regions.council.members)
     return {
         **profile.to_offer_fields(required=required),
         "status": "seated" if seated else "claimed" if holder else "open",
-        "agent_id": reading.agent(holder) or None,
+        "agent_id": reading.format_agent_name(holder) or None,
     }
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_artifacts(request: web.Request) -> web.Response:
-    """The results of a council: evidence of completed tasks, and submissions."""
-    return await reading.of_project(request, artifacts, "council")
+    """Respond with a council's results, which are its submissions and the evidence of its completed tasks."""
+    return await reading.serve_project_view(request, build_artifacts_view, "council")
 
 
-def artifacts(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """List references to the results; the results themselves are stored elsewhere."""
-    return {"council_id": project_id, "artifacts": [*_evidence(regions), *_submitted(regions)]}
+def build_artifacts_view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
+    """List references to a council's results. The results themselves are stored elsewhere."""
+    return {"council_id": project_id, "artifacts": [*_list_task_evidence(regions), *_list_submitted_artifacts(regions)]}
 
 
-def _evidence(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
+def _list_task_evidence(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
     finished = sorted((each.cycle, name, each.task) for name, each in regions.results.entries.entries())
     running = ((regions.cycle, name, task) for name, task in regions.execution.tasks.items() if task.state == "DONE")
     for cycle, name, task in (*finished, *running):
-        agent = reading.agent(task.owner)
+        agent = reading.format_agent_name(task.owner)
         yield {"kind": "task", "task": name, "cycle": cycle, "reference": task.evidence, "agent_id": agent}
 
 
-def _submitted(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
+def _list_submitted_artifacts(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
     for each in regions.execution.submissions:
         for reference in each.artifacts:
-            agent = reading.agent(each.submitter)
+            agent = reading.format_agent_name(each.submitter)
             yield {"kind": "submission", "plan_hash": each.plan_hash, "reference": reference, "agent_id": agent}

@@ -1,7 +1,7 @@
-"""Reads what a request for a council says for the agents: the project's name, and each role's skills and purpose.
+"""Reads the descriptive values in a request for a council: the project's name, and each role's skills and purpose.
 
-No rule depends on these values, so none of them may get a request refused. A value that is too large or contains a
-secret is left out, and the response has a warning about it.
+These values are meant for the agents. No rule depends on them, so none of them may get a request refused. A value that
+is too large or contains a secret is left out, and the response has a warning about it.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from cluster.providers import lenient
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, limits
 from swoosh.chart import Chart
-from swoosh.state import Formation, RoleDescription
+from swoosh.state import CouncilRoleDescription, Formation
 
-FIRST_CHART = 6
-"""The first version of the statechart that stores these values."""
+FIRST_CHART_WITH_DESCRIPTIONS = 6
+"""This is the first version of the statechart that stores these values."""
 SKILLS_MAX, BYTES_MAX = 500, 64 * 1024
 """Limits for all roles together, so that the proposal stays within `limits.MEMBERS_MAX` and fits into a log entry."""
 
 
-def of_role(name: str, role: Mapping[str, Any]) -> RoleDescription:
-    """The description in a role of WHOOSH's format."""
-    return RoleDescription(
+def parse_role_description(name: str, role: Mapping[str, Any]) -> CouncilRoleDescription:
+    """Read the description from a role in WHOOSH's format."""
+    return CouncilRoleDescription(
         role=name,
         display_name=lenient.get_text(role, "agent_name", "display_name"),
         description=lenient.get_text(role, "description"),
@@ -34,12 +34,15 @@ def of_role(name: str, role: Mapping[str, Any]) -> RoleDescription:
     )
 
 
-def storable(
-    formation: Formation, project_name: str, roles: tuple[RoleDescription, ...], chart: Chart, scanner: Scanner
+def add_storable_descriptions(
+    formation: Formation, project_name: str, roles: tuple[CouncilRoleDescription, ...], chart: Chart, scanner: Scanner
 ) -> tuple[Formation, tuple[str, ...]]:
-    """The formation with as much of the name and the descriptions as can be stored, and warnings about the rest."""
-    roles = tuple(each for each in roles if each != RoleDescription(each.role))
-    if int(chart.version) < FIRST_CHART:
+    """Add as much of the name and the descriptions to the formation as can be stored.
+
+    Return it with warnings about the rest.
+    """
+    roles = tuple(each for each in roles if each != CouncilRoleDescription(each.role))
+    if int(chart.version) < FIRST_CHART_WITH_DESCRIPTIONS:
         reason = "project_name and the descriptions of roles are not kept until an admin runs `swoosh upgrade activate`"
         return formation, (reason,) if project_name or roles else ()
     warnings: list[str] = []
@@ -54,14 +57,14 @@ def storable(
         return ""
 
     project_name = checked("project_name", project_name)
-    kept: list[RoleDescription] = []
+    kept: list[CouncilRoleDescription] = []
     skills_left, bytes_left = SKILLS_MAX, BYTES_MAX
     for role in roles[: limits.ROLES_MAX]:
         most = min(limits.AGENT_CAPABILITIES_MAX, skills_left)
         if len(role.skills) > most:
             warnings.append(f"only the first {most} of the {len(role.skills)} skills of {role.role} are kept")
         skills = (checked(f"a skill of {role.role}", each, limits.NAME_CHARS_MAX) for each in role.skills[:most])
-        described = RoleDescription(
+        described = CouncilRoleDescription(
             role=role.role,
             display_name=checked(f"the agent_name of {role.role}", role.display_name),
             description=checked(f"the description of {role.role}", role.description),

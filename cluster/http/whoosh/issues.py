@@ -1,4 +1,4 @@
-"""Reads an issue, as `POST /api/v1/tasks/ingest` and the webhooks bring it, and makes a task of it."""
+"""Parses an issue from `POST /api/v1/tasks/ingest` or a webhook, and turns it into a task."""
 
 from __future__ import annotations
 
@@ -6,22 +6,24 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
-from cluster.agents.issues.policy.issue_tasks import id_in_project, issue_task_id
-from cluster.network.repositories import place
+from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
+from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.removed_tasks import has_source
 from swoosh.state import BoardTask, ProjectRegions
-from swoosh.task_ids import task_id
+from swoosh.task_ids import derive_task_id
 
-_ADDRESSES = tuple(dict.fromkeys(name for forge in WEBHOOK_READERS.values() for name in forge.address_members))
-"""Members of a repository."""
+_REPOSITORY_URL_FIELDS = tuple(
+    dict.fromkeys(name for forge in WEBHOOK_READERS.values() for name in forge.address_members)
+)
+"""These fields of a repository object hold its addresses."""
 
 
-class Issue(NamedTuple):
-    """An issue as it was sent. A text that it lacks is empty. ``repositories`` are the addresses of its repository."""
+class ReceivedIssue(NamedTuple):
+    """Holds an issue as it was sent. A missing text is empty. ``repositories`` are the addresses of its repository."""
 
     number: str
     title: str
@@ -31,32 +33,39 @@ class Issue(NamedTuple):
     priority: str
     repositories: tuple[str, ...]
 
-    def task_id(self, regions: ProjectRegions) -> str:
-        """The id of its task in a project. Without a number it comes from the title, which two issues may share."""
+    def derive_task_id(self, regions: ProjectRegions) -> str:
+        """Return the id of the issue's task in a project.
+
+        Without a number, derive it from the title, which two issues may share.
+        """
         if self.number:
-            return numbered_id(regions, self.number, self.address, self.repositories)
-        return _unused(
-            regions, _in_project(regions, task_id(lenient.strip_joiners(self.title)), self.repositories), self.address
+            return derive_numbered_task_id(regions, self.number, self.address, self.repositories)
+        return _make_task_id_unique(
+            regions,
+            _qualify_task_id(regions, derive_task_id(lenient.strip_joiners(self.title)), self.repositories),
+            self.address,
         )
 
 
-class Details(NamedTuple):
-    """The labels and the priority that a task keeps of its issue. ``warnings`` tell the caller what was left out."""
+class StorableIssueDetails(NamedTuple):
+    """Holds the labels and the priority that a task keeps of its issue. ``warnings`` tell the caller what was left
+    out.
+    """
 
     labels: tuple[str, ...]
     priority: str | None
     warnings: tuple[str, ...]
 
-    def differ_from(self, task: BoardTask) -> bool:
-        """Whether the task has kept other details."""
+    def differ_from_task(self, task: BoardTask) -> bool:
+        """Return whether the task has stored other labels or another priority."""
         return bool(task.issue and (task.issue.labels, task.issue.priority) != (self.labels, self.priority))
 
 
-def read(said: Mapping[str, Any]) -> Issue | None:
-    """The issue in a body, if there is one. If it has an address but no title, the address is its title.
+def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
+    """Parse the issue in a body, if there is one. If it has an address but no title, use the address as its title.
 
     Raises:
-        Malformed: a text is too long to be kept.
+        Malformed: A text is too long to be stored.
     """
     inner = {**lenient.get_object(said, "task"), **lenient.get_object(said, "issue")}
     issue = {**said, **inner}
@@ -69,50 +78,57 @@ def read(said: Mapping[str, Any]) -> Issue | None:
     if not (title or number) and (last := address.rpartition("/")[2]).isdecimal():
         number = last
     named = (lenient.get_text(label, "name", "title") for label in lenient.get_object_list(issue, "labels"))
-    return Issue(
+    return ReceivedIssue(
         number=number,
         title=title or address,
         text=lenient.get_text(issue, "body", "description", max_chars=limits.BRIEF_CHARS_MAX),
         address=address,
         labels=tuple(dict.fromkeys(filter(None, (*lenient.get_text_list(issue, "labels"), *named)))),
         priority=lenient.get_text(issue, "priority"),
-        repositories=repositories(said),
+        repositories=list_repository_urls(said),
     )
 
 
-def repositories(said: Mapping[str, Any]) -> tuple[str, ...]:
-    """Every address of the repository in a body."""
+def list_repository_urls(said: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return every address of the repository in a body."""
     there = lenient.get_object(said, "repository")
     longest = limits.ADDRESS_CHARS_MAX
     spelled = [lenient.get_text(said, "repository", "repository_url", "repo_url", max_chars=longest)]
-    spelled += [lenient.get_text(there, name, max_chars=longest) for name in _ADDRESSES]
+    spelled += [lenient.get_text(there, name, max_chars=longest) for name in _REPOSITORY_URL_FIELDS]
     return tuple(dict.fromkeys(each for each in spelled if each))
 
 
-def numbered_id(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
-    """The id of the task for the issue with this number. ``where`` are the addresses of its repository. If the issue
-    or the project names no repository, only the issue's ``address`` tells it from another with that number."""
-    name = _in_project(regions, issue_task_id(number), where)
-    return name if where and regions.meta.repository else _unused(regions, name, address)
+def derive_numbered_task_id(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
+    """Return the task id for the issue with this number.
+
+    ``where`` holds the addresses of its repository. If the issue or the project names no repository, only the issue's
+    ``address`` tells it from another issue with that number.
+    """
+    name = _qualify_task_id(regions, derive_issue_task_id(number), where)
+    return name if where and regions.meta.repository else _make_task_id_unique(regions, name, address)
 
 
-def _unused(regions: ProjectRegions, name: str, address: str) -> str:
-    """This id, or a longer one if the issue at another address has it."""
-    held = regions.tasks.entries.get(name)
-    if held is not None and held.source and address and not has_source(held, address):
-        return task_id(f"{name}-{digest_hex('issue', address.encode())[:8]}")
+def _make_task_id_unique(regions: ProjectRegions, name: str, address: str) -> str:
+    """Return this id, or a longer one if the task of an issue at another address has it."""
+    existing_task = regions.tasks.entries.get(name)
+    if existing_task is not None and existing_task.source and address and not has_source(existing_task, address):
+        return derive_task_id(f"{name}-{compute_hex_digest('issue', address.encode())[:8]}")
     return name
 
 
-def _in_project(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:
-    return id_in_project(name, place(regions.meta.repository), [place(each) for each in where])
+def _qualify_task_id(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:
+    return qualify_issue_task_id(
+        name,
+        normalize_repository_address(regions.meta.repository),
+        [normalize_repository_address(each) for each in where],
+    )
 
 
-def details(node: Node, issue: Issue) -> Details:
-    """What can be kept of the labels and the priority. They never refuse an issue."""
+def select_storable_details(node: Node, issue: ReceivedIssue) -> StorableIssueDetails:
+    """Return the labels and the priority that can be stored. They never cause an issue to be refused."""
     if not node.chart.keeps_whoosh_details:
         warning = "labels and priority are not kept until an admin runs `swoosh upgrade activate`"
-        return Details((), None, (warning,) if issue.labels or issue.priority else ())
+        return StorableIssueDetails((), None, (warning,) if issue.labels or issue.priority else ())
 
     def fits(text: str) -> bool:
         return 0 < len(text) <= limits.NAME_CHARS_MAX and not node.secret_check.scanner.scan(text)
@@ -125,11 +141,16 @@ def details(node: Node, issue: Issue) -> Details:
         warnings.append(f"labels: {lost} left out; a task keeps the first {limits.ISSUE_LABELS_MAX}, each with {rule}")
     if issue.priority and not priority:
         warnings.append(f"priority: left out; it may have {rule}")
-    return Details(labels, priority, tuple(warnings))
+    return StorableIssueDetails(labels, priority, tuple(warnings))
 
 
-def wording(node: Node, issue: Issue, kept: Details, *, outside: bool) -> dict[str, Any]:
-    """What TASKS_ADDED and TASK_EDITED say about an issue. ``outside``: a stranger may have written the text."""
+def build_issue_inputs(
+    node: Node, issue: ReceivedIssue, kept: StorableIssueDetails, *, outside: bool
+) -> dict[str, Any]:
+    """Build the inputs with which TASKS_ADDED and TASK_EDITED describe an issue.
+
+    ``outside`` says that a stranger may have written the text.
+    """
     inputs: dict[str, Any] = {"title": issue.title, "text": issue.text, "outside": outside}
     if node.chart.keeps_whoosh_details:
         inputs["issue"] = {"labels": list(kept.labels), "priority": kept.priority}

@@ -1,4 +1,4 @@
-"""WHOOSH's routes for projects: create one, list them, read one."""
+"""Serves WHOOSH's routes that create, list and read projects."""
 
 from __future__ import annotations
 
@@ -9,63 +9,73 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.request import NODE
-from cluster.http.state import sliced
+from cluster.http.request import NODE_APP_KEY
+from cluster.http.state import build_sliced_body
 from cluster.http.whoosh import adapter, councils, reading
-from cluster.http.whoosh.adapter import Intent
-from cluster.http.whoosh.councils import Opportunity
+from cluster.http.whoosh.adapter import TransitionIntent
+from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import project_name
-from swoosh.hlc import HLC, time_text
+from swoosh.hlc import HLC, format_timestamp
 from swoosh.state import Project, ProjectRegions
 
 
 async def post_project(request: web.Request) -> web.Response:
-    """PROJECT_CREATED, with the roles in the request or this node's core roles. 409 if the id is taken."""
-    call = await adapter.read(request, "developer", "service")
-    said, node = call.document, request.app[NODE]
-    project_id = lenient.derive_project_id(lenient.get_text(said, "project_id", "id", "name", "project_name"))
-    wanted = councils.requested(node, project_id, said)
-    return await adapter.propose(request, call, project_id, lambda project: new(project, wanted))
+    """Propose PROJECT_CREATED, with the roles in the request or this node's core roles.
 
-
-def new(project: Project, wanted: Opportunity) -> Intent:
-    """The transition for a new project. If the project exists already, a repeated request gets its first answer, and
-    any other a refusal.
+    Respond with 409 if the id is taken.
     """
-    intent = councils.created(project.id, wanted)
+    call = await adapter.read_whoosh_request(request, "developer", "service")
+    fields, node = call.document, request.app[NODE_APP_KEY]
+    project_id = lenient.derive_project_id(lenient.get_text(fields, "project_id", "id", "name", "project_name"))
+    wanted = councils.parse_council_with_descriptions(node, project_id, fields)
+    return await adapter.propose_and_respond(
+        request, call, project_id, lambda project: build_new_project_intent(project, wanted)
+    )
+
+
+def build_new_project_intent(project: Project, wanted: CouncilRequest) -> TransitionIntent:
+    """Build the transition for a new project.
+
+    If the project already exists, a repeated request gets its first response, and any other request is refused.
+    """
+    intent = councils.build_creation_intent(project.id, wanted)
     name = wanted.formation.project_name or project.id
     return intent._replace(says={"id": project.id, "name": name, "repository": wanted.repository, **intent.says})
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_projects(request: web.Request) -> web.Response:
-    """Every project, paged."""
-    node, index = request.app[NODE], await reading.projects(request)
-    names, counts = reading.page(request, index.ids)
+    """Respond with one page of the list of projects."""
+    node, index = request.app[NODE_APP_KEY], await reading.refresh_project_index(request)
+    names, counts = reading.paginate_rows(request, index.ids)
     shown = [(name, index.regions(name)) for name in names]
-    return responses.record(sliced(node.clock, _listed(node, shown, counts)))
+    return responses.build_encoded_json_response(
+        build_sliced_body(node.clock, _encode_project_list(node, shown, counts))
+    )
 
 
-def _listed(node: Node, shown: Iterable[tuple[str, ProjectRegions]], counts: Mapping[str, int]) -> Iterator[bytes]:
-    """The list in pieces, since briefs may be long."""
+def _encode_project_list(
+    node: Node, shown: Iterable[tuple[str, ProjectRegions]], counts: Mapping[str, int]
+) -> Iterator[bytes]:
+    """Encode the list of projects in chunks, since briefs may be long."""
     yield msgspec.json.encode(counts)[:-1] + b',"projects":['
     for position, (name, regions) in enumerate(shown):
         yield b"," * (position > 0) + msgspec.json.encode(
-            view(node, name, regions) | reading.status(node, name, regions)
+            build_project_view(node, name, regions) | reading.build_project_status(node, name, regions)
         )
     yield b"]}"
 
 
-@reading.reader
+@reading.wrap_read_handler
 async def get_project(request: web.Request) -> web.Response:
-    """One project."""
-    return await reading.of_project(request, view, "project")
+    """Respond with one project."""
+    return await reading.serve_project_view(request, build_project_view, "project")
 
 
-def view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """A project in WHOOSH's format."""
+def build_project_view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
+    """Describe a project in WHOOSH's format."""
     meta = regions.meta
     return {
         "id": project_id,
@@ -77,5 +87,5 @@ def view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
         "status": regions.lifecycle.phase.lower(),
         "phase": regions.execution.phase.lower(),
         "quarantined": regions.policy.phase == "QUARANTINED",
-        "created_at": time_text(HLC.parse(meta.created_hlc).ms),
+        "created_at": format_timestamp(HLC.parse(meta.created_hlc).ms),
     }

@@ -1,17 +1,18 @@
-"""Webhooks of Gitea, GitHub and GitLab: the board of a project follows the issues of its repository.
+"""Receives the webhooks of Gitea, GitHub and GitLab, which keep a project's board in sync with the issues of its
+repository.
 
 An issue becomes a task when a person with rights releases it: somebody puts the label on it, or one of
-``issues.authors`` writes it. The task has the text that was released. What a stranger writes into the issue later does
-not reach the board until the label is put on again. A closed issue drops its task, and one that is opened again opens
-it. A helper with a token does the same by polling; cluster/agents/issues/policy/issue_tasks.py has what both share.
+``issues.authors`` writes it. The task has the text that was released. A stranger's later edits do not reach the board
+until the label is put on again. Closing an issue drops its task, and reopening the issue reopens the task. A helper
+with a token does the same by polling. cluster/agents/issues/policy/issue_tasks.py has the code that both share.
 
 In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes its repository a source of the
 project's content.
 
-A forge waits only seconds for the answer and does not send an event again by itself, so this node goes on with one that
-the cluster could not decide in time. Later ones about the same issue wait for it. People may repeat a delivery; it has
-the same body, so it gets the first answer again. Events that concern nobody are answered with 200, however long
-they are: GitLab disables a webhook after four errors, and then sends none of its events.
+A forge waits only seconds for the response and does not resend an event by itself. So this node keeps processing an
+event that the cluster could not decide in time, and later events about the same issue wait for it. People may repeat a
+delivery. It has the same body, so it gets the first response again. Irrelevant events get a 200, however long they are,
+because GitLab disables a webhook after four errors, and then sends none of its events.
 """
 
 from __future__ import annotations
@@ -31,58 +32,65 @@ from cluster.agents.forges.webhooks import WEBHOOK_READERS, IssueEvent
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
-    OnClose,
-    Topic,
-    label_note,
-    noted,
-    on_close,
-    takes_new_text,
-    text_hash,
+    IssueCloseAction,
+    NoteTopic,
+    build_label_note,
+    can_change_task_text,
+    decide_close_action,
+    hash_title_and_text,
+    read_latest_note,
 )
 from cluster.http import responses
 from cluster.http.access import verify_webhook
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.request import NODE, check_media, context_of, deadline
+from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
-from cluster.http.whoosh.adapter import Call, Intent
-from cluster.http.whoosh.issues import Issue
+from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
+from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import PREFIX
-from cluster.runtime.clock import done_by
-from cluster.security.bearer_tokens import Caller
+from cluster.runtime.clock import wait_until_deadline
+from cluster.security.bearer_tokens import BearerCaller
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
-from swoosh.removed_tasks import removal_text
+from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, Project, as_project
 
-TASK = "bzzz-task"
-"""A label that releases issues in Gitea, besides the configured one."""
-ANSWER_SECONDS = 4.0
-"""Gitea hangs up after five, the others after ten."""
-KEPT_SECONDS = 3_600.0
-"""How long this node goes on with an event that the cluster could not decide."""
-RETRY_SECONDS = 2.0
-TURNS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("turns")
-"""{issue: held while an event about it is decided}."""
-LATE: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey("late", asyncio.Future)
-"""Set if an event was answered before it was decided: the answer that it would have got."""
-NO_PROJECT = "run `swoosh up` in the repository, or name the project in the webhook's address: ?project=NAME"
-NO_BOARD = "`swoosh upgrade activate` puts the new statechart into force"
+GITEA_TASK_LABEL = "bzzz-task"
+"""This label turns Gitea issues into tasks, in addition to the configured label."""
+RESPONSE_TIMEOUT_SECONDS = 4.0
+"""A webhook gets its response within this time. Gitea disconnects after five seconds, and the other forges after
+ten.
+"""
+BACKGROUND_RETRY_SECONDS_MAX = 3_600.0
+"""This node keeps retrying an undecided event for this long."""
+RETRY_INTERVAL_SECONDS = 2.0
+ISSUE_LOCKS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("turns")
+"""Holds a lock for each issue while an event about it is being decided."""
+LATE_RESPONSE_KEY: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey("late", asyncio.Future)
+"""This is set if an event was acknowledged before it was decided.
 
-Take = Callable[[], Awaitable[web.Response]]
+It resolves to the response that the event would have got.
+"""
+NO_PROJECT_ADVICE = "run `swoosh up` in the repository, or name the project in the webhook's address: ?project=NAME"
+NO_BOARD_ADVICE = "`swoosh upgrade activate` puts the new statechart into force"
+
+EventProcessor = Callable[[], Awaitable[web.Response]]
 _log = structlog.get_logger(__name__)
 
 
 async def post_webhook(request: web.Request) -> web.Response:
-    """Let the board follow an issue: TASKS_ADDED, TASK_EDITED, TASK_DROPPED or TASK_REOPENED. PROJECT_CREATED for a
-    Design Brief in Gitea."""
+    """Update the board for an issue's event, with TASKS_ADDED, TASK_EDITED, TASK_DROPPED or TASK_REOPENED.
+
+    For a Design Brief in Gitea, propose PROJECT_CREATED.
+    """
     name = request.path.rpartition("/")[2]
     forge = WEBHOOK_READERS[name]
     is_about_issue = request.headers.get(forge.event_header, "") in forge.issue_events
-    check_media(request, responses.JSON)
+    check_media_type(request, responses.JSON_MEDIA_TYPE)
     body = bytearray()
 
     def keep(piece: bytes) -> None:
@@ -92,30 +100,32 @@ async def post_webhook(request: web.Request) -> web.Response:
 
     await verify_webhook(request, name, keep if is_about_issue else lambda _: None)
     if not is_about_issue:
-        return responses.ignored("only events about issues change anything")
-    said = lenient.parse(bytes(body))
-    call = Call(Caller(name, frozenset({"service"})), PREFIX + name, bytes(body), said)
-    event = forge.read_event(LenientJson(said))
-    if name == "gitea" and briefs.is_brief(event):
-        return await _taken(request, event, partial(briefs.begin, request, call, event))
+        return responses.build_ignored_response("only events about issues change anything")
+    fields = lenient.parse(bytes(body))
+    call = WhooshRequest(BearerCaller(name, frozenset({"service"})), PREFIX + name, bytes(body), fields)
+    event = forge.read_event(LenientJson(fields))
+    if name == "gitea" and briefs.is_design_brief(event):
+        return await _process_event_with_timeout(
+            request, event, partial(briefs.create_project_from_brief, request, call, event)
+        )
     person = f"{call.principal}:{event.sender}"  # whom the history names
     if lenient.is_name(person):
         call = call._replace(principal=person)
-    return await _taken(request, event, partial(_follow, request, call, event))
+    return await _process_event_with_timeout(request, event, partial(_sync_board_with_issue, request, call, event))
 
 
 # --- the board --------------------------------------------------------------------------------------------------------
 
 
-class _Meaning(NamedTuple):
-    """What an event means under the settings of this node.
+class _ClassifiedIssueEvent(NamedTuple):
+    """Says what an issue's event means under the settings of this node.
 
     Attributes:
-        releases: the issue's present text may become that of a task.
-        reopens: somebody with rights has opened it again.
-        is_inside: its author has rights, or is in ``issues.authors``.
-        is_label_unsure: the labels of a stranger's issue have changed, and the forge does not say which.
-        labels: those that release issues at this forge.
+        releases: The issue's current text may become that of a task.
+        reopens: Somebody with rights has reopened the issue.
+        is_inside: Its author has rights, or is in ``issues.authors``.
+        is_label_unsure: The labels of a stranger's issue have changed, and the forge does not say which.
+        labels: These labels release issues at this forge.
     """
 
     releases: bool
@@ -125,8 +135,8 @@ class _Meaning(NamedTuple):
     labels: frozenset[str]
 
     @classmethod
-    def of(cls, rules: IssueSettings, forge: str, event: IssueEvent) -> _Meaning:
-        labels = frozenset({rules.label, TASK} if forge == "gitea" else {rules.label})
+    def from_event(cls, rules: IssueSettings, forge: str, event: IssueEvent) -> _ClassifiedIssueEvent:
+        labels = frozenset({rules.label, GITEA_TASK_LABEL} if forge == "gitea" else {rules.label})
         is_listed = rules.trusts_author(forge, event.author)
         is_inside = is_listed or event.is_member
         is_labelled = not labels.isdisjoint(event.labels if is_inside else event.added_labels)
@@ -139,66 +149,73 @@ class _Meaning(NamedTuple):
         )
 
 
-async def _follow(request: web.Request, call: Call, event: IssueEvent) -> web.Response:
-    """Make the board fit an issue."""
-    node, forge = request.app[NODE], call.caller.name
-    meaning = _Meaning.of(node.config.issues, forge, event)
-    is_source = forge == "gitea" and TASK in event.labels and event.is_open
+async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, event: IssueEvent) -> web.Response:
+    """Update the board so that it matches the issue."""
+    node, forge = request.app[NODE_APP_KEY], call.caller.name
+    meaning = _ClassifiedIssueEvent.from_event(node.config.issues, forge, event)
+    is_source = forge == "gitea" and GITEA_TASK_LABEL in event.labels and event.is_open
     if event.is_open and not (meaning.releases or meaning.reopens or is_source or meaning.is_label_unsure):
-        return responses.ignored(_unreleased(node.config.issues.label, event))
-    missing = await node.reader.read("linearizable", deadline(request))
+        return responses.build_ignored_response(_explain_unreleased_issue(node.config.issues.label, event))
+    missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
-        return responses.respond(missing)
-    where, named = issues.repositories(_as_body(event)), request.query.get("project", "")
-    project_id = lenient.derive_project_id(named) if named else await ingest.by_repository(request, where)
+        return responses.build_outcome_response(missing)
+    where, named = issues.list_repository_urls(_convert_to_ingest_body(event)), request.query.get("project", "")
+    project_id = lenient.derive_project_id(named) if named else await ingest.find_project_by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
-            return responses.refuse(Code.NOT_FOUND, reason, help=NO_PROJECT)
-        return responses.ignored(f"{reason}; {NO_PROJECT}")
-    if not _has_board(node):
-        if is_source and (issue := issues.read(_as_body(event))):
-            return await ingest.add_sources(request, call, project_id, ingest.as_sources(issue))
-        return responses.ignored(f"the statechart in force knows no tasks from issues; {NO_BOARD}")
+            return responses.build_refusal_response(Code.NOT_FOUND, reason, help=NO_PROJECT_ADVICE)
+        return responses.build_ignored_response(f"{reason}; {NO_PROJECT_ADVICE}")
+    if not _chart_supports_issue_tasks(node):
+        if is_source and (issue := issues.parse_issue(_convert_to_ingest_body(event))):
+            return await ingest.add_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
+        return responses.build_ignored_response(
+            f"the statechart in force knows no tasks from issues; {NO_BOARD_ADVICE}"
+        )
     if is_source and not (meaning.releases or meaning.reopens):
-        return await ingest.add_repository(request, call, project_id, where, [_unreleased(TASK, event)])
+        return await ingest.add_repository_source(
+            request, call, project_id, where, [_explain_unreleased_issue(GITEA_TASK_LABEL, event)]
+        )
     if is_source:
-        await ingest.offer_repository(request, call, project_id, where)
-    return await _follow_task(request, call, project_id, event, meaning)
+        await ingest.try_add_repository_source(request, call, project_id, where)
+    return await _sync_task_with_issue(request, call, project_id, event, meaning)
 
 
-async def _follow_task(
-    request: web.Request, call: Call, project_id: str, event: IssueEvent, meaning: _Meaning
+async def _sync_task_with_issue(
+    request: web.Request, call: WhooshRequest, project_id: str, event: IssueEvent, meaning: _ClassifiedIssueEvent
 ) -> web.Response:
-    """Take the steps for the task of an issue."""
-    node, propose = request.app[NODE], partial(adapter.propose, request, call, project_id)
+    """Propose the steps that an event requires for the issue's task."""
+    node, propose = request.app[NODE_APP_KEY], partial(adapter.propose_and_respond, request, call, project_id)
     needs_label_off = meaning.is_label_unsure and "TASK_STEERED" in node.chart.project.transitions
     if needs_label_off:
-        response = await propose(partial(_label_noted, event, meaning.labels), is_current=True)
+        response = await propose(partial(_decide_on_label_change, event, meaning.labels), is_current=True)
         if response.status != HTTPStatus.OK:
             return response
     if not event.is_open:
-        return await propose(partial(_closed, event), is_current=True)
+        return await propose(partial(_decide_on_closed_issue, event), is_current=True)
     if not (meaning.releases or meaning.reopens):
-        return responses.ignored(_unreleased(node.config.issues.label, event))
+        return responses.build_ignored_response(_explain_unreleased_issue(node.config.issues.label, event))
     if meaning.reopens:
-        response = await propose(partial(_opened_again, event), is_current=True)
+        response = await propose(partial(_decide_on_reopened_issue, event), is_current=True)
         if response.status != HTTPStatus.OK or not meaning.releases:
             return response
-    if (issue := issues.read(_as_body(event))) is None:
+    if (issue := issues.parse_issue(_convert_to_ingest_body(event))) is None:
         raise Malformed("the issue has neither a title nor an address")
-    released = partial(_released, node, issue, meaning, needs_label_off)
+    released = partial(_decide_on_released_issue, node, issue, meaning, needs_label_off)
     return await propose(released, is_current=not (needs_label_off or meaning.reopens))
 
 
-def _as_body(event: IssueEvent) -> dict[str, Any]:
-    """The issue of an event, as `POST /api/v1/tasks/ingest` takes it. Labels keep the spelling that the issue has."""
+def _convert_to_ingest_body(event: IssueEvent) -> dict[str, Any]:
+    """Return the event's issue in the format of `POST /api/v1/tasks/ingest`.
+
+    Labels keep the spelling that the issue has.
+    """
     labels = event.labels and (event.issue.get("labels") or sorted(event.labels))
     return {"issue": {**event.issue, "labels": labels or []}, "repository": event.repository}
 
 
-def _unreleased(label: str, event: IssueEvent) -> str:
-    """Why an open issue is no task."""
+def _explain_unreleased_issue(label: str, event: IssueEvent) -> str:
+    """Explain why an open issue does not become a task."""
     if label not in event.labels:
         return f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
     return (
@@ -207,119 +224,151 @@ def _unreleased(label: str, event: IssueEvent) -> str:
     )
 
 
-def _has_board(node: Node) -> bool:
+def _chart_supports_issue_tasks(node: Node) -> bool:
     return "TASK_EDITED" in node.chart.project.transitions
 
 
-def _opened_again(event: IssueEvent, project: Project) -> Intent | web.Response:
-    """TASK_REOPENED, if the task was finished or dropped."""
-    name, held = _held(event, project)
-    if held is None or not (held.state in ("DROPPED", "MERGED") or held.is_completed_by_caller):
-        return responses.ignored(f"there is no finished task {name}")
-    if held.removed:
-        return _ignored_as_removed(name, held)
+def _decide_on_reopened_issue(event: IssueEvent, project: Project) -> TransitionIntent | web.Response:
+    """Return the transition TASK_REOPENED if the task was finished or dropped. Otherwise, ignore the event."""
+    name, task = _find_issue_task(event, project)
+    if task is None or not (task.state in ("DROPPED", "MERGED") or task.is_completed_by_caller):
+        return responses.build_ignored_response(f"there is no finished task {name}")
+    if task.removed:
+        return _ignore_removed_task(name, task)
     inputs = {"task": name, "reason": REOPENED}
-    return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})
+    return TransitionIntent(
+        "TASK_REOPENED", inputs, ("reopened",), says=_build_task_id_fields(project, name), asked={"reopened": name}
+    )
 
 
-def _label_noted(event: IssueEvent, releasing: frozenset[str], project: Project) -> Intent | web.Response:
-    """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
-    name, held = _held(event, project)
-    text = text_hash(lenient.get_text(event.issue, "title"), lenient.get_text(event.issue, "body"))
-    if held is None or held.removed or not (events := label_note(held, event.labels, releasing, text)):
-        return responses.ignored("the label is as it was")
+def _decide_on_label_change(
+    event: IssueEvent, releasing: frozenset[str], project: Project
+) -> TransitionIntent | web.Response:
+    """Return the transition TASK_STEERED with a note, if the label has been removed or added again.
+
+    Gitea's events do not say that themselves.
+    """
+    name, task = _find_issue_task(event, project)
+    text = hash_title_and_text(lenient.get_text(event.issue, "title"), lenient.get_text(event.issue, "body"))
+    if task is None or task.removed or not (events := build_label_note(task, event.labels, releasing, text)):
+        return responses.build_ignored_response("the label is as it was")
     inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
-    return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
+    return TransitionIntent(
+        "TASK_STEERED", inputs, ("label",), says=_build_task_id_fields(project, name), asked={"label": name}
+    )
 
 
-def _closed(event: IssueEvent, project: Project) -> Intent | web.Response:
-    """TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
-    name, held = _held(event, project)
-    if held is None:
-        return responses.ignored(f"there is no task {name}")
-    match on_close(held, as_project(project.regions).tasks.rules):
-        case OnClose.KEEP:
-            return responses.ignored(f"task {name} is {held.state}")
-        case OnClose.DROP_UNLESS_MERGED:
-            return responses.ignored(f"task {name} has a pull request; its helper drops it unless that is merged")
-        case OnClose.DROP:
+def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIntent | web.Response:
+    """Return the transition TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
+    name, task = _find_issue_task(event, project)
+    if task is None:
+        return responses.build_ignored_response(f"there is no task {name}")
+    match decide_close_action(task, as_project(project.regions).tasks.rules):
+        case IssueCloseAction.KEEP:
+            return responses.build_ignored_response(f"task {name} is {task.state}")
+        case IssueCloseAction.DROP_UNLESS_MERGED:
+            return responses.build_ignored_response(
+                f"task {name} has a pull request; its helper drops it unless that is merged"
+            )
+        case IssueCloseAction.DROP:
             inputs = {"task": name, "reason": CLOSED}
-            return Intent("TASK_DROPPED", inputs, ("task",), says=_says(project, name), asked={"task": name})
+            return TransitionIntent(
+                "TASK_DROPPED", inputs, ("task",), says=_build_task_id_fields(project, name), asked={"task": name}
+            )
 
 
-def _released(node: Node, issue: Issue, meaning: _Meaning, needs_label_off: bool, project: Project) -> adapter.Decision:
-    """TASKS_ADDED or TASK_EDITED. With ``needs_label_off``, only a text with which the label came back counts."""
-    regions, kept = as_project(project.regions), issues.details(node, issue)
-    name, wording = issue.task_id(regions), issues.wording(node, issue, kept, outside=not meaning.is_inside)
-    held, says = regions.tasks.entries.get(name), _says(project, name) | adapter.warned(kept.warnings)
-    if held is None:
-        return ingest.addition(name, issue, wording, says)
-    if held.removed:
-        return _ignored_as_removed(name, held)
-    if (held.title, held.text, held.outside) == (issue.title, issue.text, wording["outside"]):
-        if not (kept.differ_from(held) and takes_new_text(held)):
-            return ingest.already_added(name, says)
-    elif needs_label_off and noted(held, Topic.LABEL) != text_hash(issue.title, issue.text):
-        return responses.ignored(f"task {name} keeps its text; take the label off and put it on again for the new one")
-    elif not takes_new_text(held):
-        return responses.ignored(f"task {name} is {held.state}, so the board keeps its first text")
-    return Intent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
+def _decide_on_released_issue(
+    node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, needs_label_off: bool, project: Project
+) -> adapter.RequestDecision:
+    """Return the transition TASKS_ADDED or TASK_EDITED for the issue.
+
+    With ``needs_label_off``, accept only the text that the issue had when the label was added again.
+    """
+    regions, issue_details = as_project(project.regions), issues.select_storable_details(node, issue)
+    name, wording = (
+        issue.derive_task_id(regions),
+        issues.build_issue_inputs(node, issue, issue_details, outside=not meaning.is_inside),
+    )
+    task, says = (
+        regions.tasks.entries.get(name),
+        _build_task_id_fields(project, name) | adapter.build_warnings_field(issue_details.warnings),
+    )
+    if task is None:
+        return ingest.build_add_task_intent(name, issue, wording, says)
+    if task.removed:
+        return _ignore_removed_task(name, task)
+    if (task.title, task.text, task.outside) == (issue.title, issue.text, wording["outside"]):
+        if not (issue_details.differ_from_task(task) and can_change_task_text(task)):
+            return ingest.build_already_added_decision(name, says)
+    elif needs_label_off and read_latest_note(task, NoteTopic.LABEL) != hash_title_and_text(issue.title, issue.text):
+        return responses.build_ignored_response(
+            f"task {name} keeps its text; take the label off and put it on again for the new one"
+        )
+    elif not can_change_task_text(task):
+        return responses.build_ignored_response(f"task {name} is {task.state}, so the board keeps its first text")
+    return TransitionIntent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
 
 
-def _ignored_as_removed(name: str, task: BoardTask) -> web.Response:
-    return responses.ignored(f"{removal_text(name, task)}; for more work, open a new issue")
+def _ignore_removed_task(name: str, task: BoardTask) -> web.Response:
+    return responses.build_ignored_response(f"{describe_removed_task(name, task)}; for more work, open a new issue")
 
 
-def _held(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
-    """The id of an issue's task on the board, and the task if it is there."""
+def _find_issue_task(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
+    """Return the id of an issue's task, and the task if the board has it."""
     regions = as_project(project.regions)
     address = lenient.get_text(event.issue, "html_url", "url")
-    name = issues.numbered_id(regions, event.number, address, issues.repositories(_as_body(event)))
+    name = issues.derive_numbered_task_id(
+        regions, event.number, address, issues.list_repository_urls(_convert_to_ingest_body(event))
+    )
     return name, regions.tasks.entries.get(name)
 
 
-def _says(project: Project, name: str) -> dict[str, str]:
+def _build_task_id_fields(project: Project, name: str) -> dict[str, str]:
     return {"project_id": project.id, "task_id": f"{project.id}.{name}"}
 
 
 # --- time -------------------------------------------------------------------------------------------------------------
 
 
-async def _taken(request: web.Request, event: IssueEvent, take: Take) -> web.Response:
-    """Take an event, and answer in time. What cannot be decided by then goes on in the background."""
-    node, issue = request.app[NODE], lenient.get_text(event.issue, "html_url", "url")
-    turn = request.app[TURNS].setdefault(issue, asyncio.Lock())
-    told: asyncio.Future[web.Response] = asyncio.get_running_loop().create_future()
-    _ = node.spawn(_decide(request, turn, take, told))
-    if await done_by(node.clock, node.clock.monotonic() + ANSWER_SECONDS, told):
-        return told.result()
-    request[LATE] = told
-    return responses.queued(
+async def _process_event_with_timeout(request: web.Request, event: IssueEvent, take: EventProcessor) -> web.Response:
+    """Process an event, and respond in time. If it is not decided by then, continue in the background."""
+    node, issue = request.app[NODE_APP_KEY], lenient.get_text(event.issue, "html_url", "url")
+    issue_lock = request.app[ISSUE_LOCKS].setdefault(issue, asyncio.Lock())
+    outcome: asyncio.Future[web.Response] = asyncio.get_running_loop().create_future()
+    _ = node.spawn(_process_event_in_order(request, issue_lock, take, outcome))
+    if await wait_until_deadline(node.clock, node.clock.monotonic() + RESPONSE_TIMEOUT_SECONDS, outcome):
+        return outcome.result()
+    request[LATE_RESPONSE_KEY] = outcome
+    return responses.build_queued_response(
         "this node goes on with the event for an hour; if it is stopped, edit the issue to send it again"
     )
 
 
-async def _decide(request: web.Request, turn: asyncio.Lock, take: Take, told: asyncio.Future[web.Response]) -> None:
-    """Take an event once all earlier ones about its issue are decided: an old text must not replace a newer one."""
-    clock = request.app[NODE].clock
-    until = clock.monotonic() + KEPT_SECONDS
+async def _process_event_in_order(
+    request: web.Request, turn: asyncio.Lock, take: EventProcessor, told: asyncio.Future[web.Response]
+) -> None:
+    """Process an event once all earlier events about its issue are decided, so that an old text cannot replace a
+    newer one.
+    """
+    clock = request.app[NODE_APP_KEY].clock
+    until = clock.monotonic() + BACKGROUND_RETRY_SECONDS_MAX
     async with turn:
         while True:
-            context_of(request).due = clock.monotonic() + ANSWER_SECONDS
+            get_request_context(request).due = clock.monotonic() + RESPONSE_TIMEOUT_SECONDS
             try:
                 response = await take()
             except Malformed as error:
-                response = responses.refuse(error.code, error.reason)
+                response = responses.build_refusal_response(error.code, error.reason)
             except Exception as error:
-                if LATE not in request:
+                if LATE_RESPONSE_KEY not in request:
                     told.set_exception(error)
                     return
                 stop_if_fatal(error, request.path)
                 _log.exception("handler raised", method=request.method, path=request.path)
-                response = responses.internal(request)
+                response = responses.build_internal_error_response(request)
             if response.status != HTTPStatus.SERVICE_UNAVAILABLE or clock.monotonic() >= until:
                 break
-            await clock.sleep(RETRY_SECONDS)
-    if LATE in request:
+            await clock.sleep(RETRY_INTERVAL_SECONDS)
+    if LATE_RESPONSE_KEY in request:
         _log.info("webhook decided late", status=response.status)
     told.set_result(response)

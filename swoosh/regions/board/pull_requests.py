@@ -86,7 +86,7 @@ def set_delivery_v2(c: Context) -> Mapping[str, Any]:
     rules = replace(board.rules, delivery=c.inputs.delivery)
     changed = [
         (name, replace(task, pull_request=pull))
-        for name, task in board.unfinished()
+        for name, task in board.iter_unfinished_tasks()
         if task.pull_request and (pull := _mark_if_stackable(task.pull_request, rules)) != task.pull_request
     ]
     return {"tasks": replace_tasks(replace(board, rules=rules), changed)}

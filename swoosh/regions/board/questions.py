@@ -17,7 +17,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct, check_member
 from swoosh.regions.board import attempts, usage
 from swoosh.regions.board.tasks import get_named_task, move_to_state, refuse_unknown_task, replace_named_task
-from swoosh.state import AgentRequest, AnsweredQuestion, BoardTask, Choice, RequestKind
+from swoosh.state import AgentInputRequest, AnsweredQuestion, BoardTask, Choice, RequestKind
 
 CHOICES_MAX = 16
 
@@ -108,7 +108,7 @@ def record_request(c: Context) -> Mapping[str, Any]:
     task, sent = get_named_task(c), c.inputs
     choices = tuple(Choice(each.id, each.label, each.allows) for each in sent.choices)
     number = task.request.number + 1 if task.request else 1
-    request = AgentRequest(number, sent.kind, sent.text, sent.detail, choices, c.now_ms)
+    request = AgentInputRequest(number, sent.kind, sent.text, sent.detail, choices, c.now_ms)
     return {"tasks": replace_named_task(c, replace(task, request=request))}
 
 

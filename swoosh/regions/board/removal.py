@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import Inputs, check_distinct
 from swoosh.regions.board.fields import check_ids
 from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
-from swoosh.removed_tasks import refusal_text, remains
+from swoosh.removed_tasks import build_removed_task, describe_refused_change
 from swoosh.state import BoardTask, Tasks
 
 # --- removing tasks ---------------------------------------------------------------------------------------------------
@@ -40,7 +40,9 @@ class OldTasks(Inputs, frozen=True):
 def removable(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
     """Yield the tasks that may be removed once their ``since_ms`` is older than the period. This skips the others."""
     answered = _list_tasks_with_rebuild_answers(board)
-    return (each for each in board.entries.where(_has_ended) if not _describe_remaining_need(*each, board, answered))
+    return (
+        each for each in board.entries.iter_matching(_has_ended) if not _describe_remaining_need(*each, board, answered)
+    )
 
 
 def _has_ended(task: BoardTask) -> bool:
@@ -69,7 +71,7 @@ def _describe_remaining_need(name: str, task: BoardTask, board: Tasks, answered:
 def tasks_expired(c: Context) -> Verdict:
     """Reads the policy in force, the tasks and the time; refuses a task that has not been finished for the whole
     period or is still needed, and tasks that are not archived although the policy wants that."""
-    board, policy = c.regions.tasks, retention.policy_of(c.registry.cluster, c.regions)
+    board, policy = c.regions.tasks, retention.get_retention_policy(c.registry.cluster, c.regions)
     if not policy.period_ms:
         return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
     if policy.archive and not c.inputs.archived:
@@ -84,7 +86,7 @@ def tasks_expired(c: Context) -> Verdict:
         if why := _describe_remaining_need(name, task, board, answered):
             return refused(f"task {name} stays, because {why}")
         if task.since_ms + policy.period_ms > c.now_ms:
-            return refused(f"task {name} stays until {time_text(task.since_ms + policy.period_ms)}")
+            return refused(f"task {name} stays until {format_timestamp(task.since_ms + policy.period_ms)}")
     return passed(f"{len(c.inputs.tasks)} tasks have been finished for {policy.period_ms} ms")
 
 
@@ -92,7 +94,7 @@ def tasks_expired(c: Context) -> Verdict:
 def remove_tasks(c: Context) -> Mapping[str, Any]:
     """Keep only the ids, outcomes and commits of the tasks."""
     board = c.regions.tasks
-    return {"tasks": replace_tasks(board, ((name, remains(board.entries[name])) for name in c.inputs.tasks))}
+    return {"tasks": replace_tasks(board, ((name, build_removed_task(board.entries[name])) for name in c.inputs.tasks))}
 
 
 # --- removed tasks stay removed ---------------------------------------------------------------------------------------
@@ -104,7 +106,7 @@ def task_kept(c: Context) -> Verdict:
     sent = c.inputs
     for name in [sent.task] if hasattr(sent, "task") else [each.id for each in sent.tasks]:
         if (task := c.regions.tasks.entries.get(name)) and task.removed:
-            return refused(refusal_text(name, task))
+            return refused(describe_refused_change(name, task))
     return passed("no removed task is named")
 
 
@@ -112,7 +114,7 @@ def keep_removed_tasks_empty(c: Context, board: Tasks) -> Tasks:
     """Return the board that an effect has made, without any text that it gave to removed tasks. A removed task that
     the effect has opened is dropped instead."""
     emptied = [
-        (name, remains(task if task.is_finished else replace(task, state="DROPPED")))
+        (name, build_removed_task(task if task.is_finished else replace(task, state="DROPPED")))
         for name, task in board.entries.changes_since(c.regions.tasks.entries)
         if task and task.removed
     ]

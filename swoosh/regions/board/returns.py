@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_revoked, signed_by_operator
-from swoosh.hlc import time_text
+from swoosh.hlc import format_timestamp
 from swoosh.inputs import Count, Inputs, Text, check_member
 from swoosh.regions.board import attempts, dependencies, retries, usage
 from swoosh.regions.board.fields import AFTER_MAX, Amount, check_ids
@@ -85,8 +85,8 @@ def task_returnable(c: Context) -> Verdict:
     if is_revoked(c, task.owner):
         return passed(f"{task.agent} was revoked")
     if task.expires_ms <= c.now_ms:
-        return passed(f"the claim of {task.agent} ended at {time_text(task.expires_ms)}")
-    return refused(f"{task.agent} has claimed task {name} until {time_text(task.expires_ms)}")
+        return passed(f"the claim of {task.agent} ended at {format_timestamp(task.expires_ms)}")
+    return refused(f"{task.agent} has claimed task {name} until {format_timestamp(task.expires_ms)}")
 
 
 @effect

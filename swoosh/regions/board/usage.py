@@ -62,7 +62,7 @@ def budget_left(c: Context) -> Verdict:
     """Reads the budgets and the usage; refuses a claim if the day's or the task's budget is spent."""
     board = c.regions.tasks
     task = board.entries.get(c.inputs.task)
-    if spent := budgets.day_spent(board.rules, board.usage, c.now_ms):
+    if spent := budgets.describe_spent_day_budget(board.rules, board.usage, c.now_ms):
         return refused(f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`")
     if task is not None and (spent := budgets.task_spent(board.rules, task)):
         return refused(f"{spent}; `swoosh task retry {c.inputs.task}` gives it a new one")
@@ -93,7 +93,7 @@ def set_budgets(c: Context) -> Mapping[str, Any]:
     board, sent = c.regions.tasks, c.inputs
     named = {"task_budget": sent.task, "day_budget": sent.day}
     rules = replace(board.rules, **{name: _convert_budget(each) for name, each in named.items() if each is not UNSET})
-    used = [(name, task) for name, task in board.unfinished() if task.used]
+    used = [(name, task) for name, task in board.iter_unfinished_tasks() if task.used]
     changed = [(name, new) for name, task in used if (new := _apply_new_budget(task, rules, c.now_ms)) != task]
     return {"tasks": replace_tasks(replace(board, rules=rules), changed)}
 

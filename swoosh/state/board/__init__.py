@@ -1,1 +1,4 @@
-"""The region ``tasks`` and the values inside it. Begin with task.py and region.py; each other file has one subject."""
+"""Defines the region ``tasks`` and the values inside it.
+
+Begin with task.py and region.py. Each other file covers one subject.
+"""

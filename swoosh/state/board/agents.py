@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class AgentPool(Item, frozen=True):
-    """``size`` agents of one ``kind`` and role. They count as gone at ``until_ms``, unless they report again.
+class AgentPool(StateValue, frozen=True):
+    """Describes ``size`` agents of one ``kind`` and role. They count as gone at ``until_ms``, unless they report again.
 
-    They take tasks that need no other ``labels`` than theirs. They are not ``available`` while they wait for a login or
-    for the end of a limit.
+    They take only tasks whose labels are among their ``labels``. They are not ``available`` while they wait for a login
+    or for a usage limit to end.
     """
 
     kind: str
@@ -20,7 +20,7 @@ class AgentPool(Item, frozen=True):
     available: bool = True
 
 
-class AgentPause(Item, frozen=True):
+class AgentPause(StateValue, frozen=True):
     """A person has paused all agents. With ``now``, running attempts stop too; otherwise they finish."""
 
     since_ms: int

@@ -6,39 +6,39 @@ from enum import StrEnum
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 from swoosh.state.board.usage import Usage
 
 
 class AttemptRole(StrEnum):
-    """What an agent was run for."""
+    """Says whether an agent was run to work on a task or to review it."""
 
     WORK = "work"
     REVIEW = "review"
 
 
 class AttemptOutcome(StrEnum):
-    """How an attempt ended. Only ``failed`` costs the task a try."""
+    """Says how an attempt ended. Only ``failed`` counts against the task's retry limit."""
 
     SUBMITTED = "submitted"
-    """It handed in a submission or, as a reviewer, a verdict."""
+    """The agent submitted work or, as a reviewer, gave a verdict."""
     FAILED = "failed"
     BLOCKED = "blocked"
-    """It gave up while other tasks could still bring what it needs."""
+    """The agent gave up because it needs something that other tasks may still provide."""
     QUESTION = "question"
     UNAVAILABLE = "unavailable"
-    """The agent could not work, whatever the task."""
+    """The agent could not work, for a reason unrelated to the task."""
     INTERRUPTED = "interrupted"
     CONFLICT = "conflict"
     """Its submission no longer merges into the target."""
 
 
 class AttemptCause(StrEnum):
-    """Why an agent was unavailable, or why its attempt was interrupted."""
+    """Says why an agent was unavailable, or why its attempt was interrupted."""
 
     LOGIN = "login"
     LIMIT = "limit"
-    """A rate limit or a usage limit."""
+    """The agent hit a rate limit or a usage limit."""
     OUTAGE = "outage"
     """The agent's service is overloaded or cannot be reached."""
     MACHINE = "machine"
@@ -57,18 +57,20 @@ class AttemptCause(StrEnum):
 
 
 class WaitCause(StrEnum):
-    """Why a stuck task waits for a person, besides its tries and the outcomes of attempts."""
+    """Says why a stuck task waits for a person, if the reason is neither its retry limit nor the outcome of an
+    attempt.
+    """
 
     BUDGET = "budget"
     STOPPED = "stopped"
     DECLINED = "declined"
     """A person has closed its pull request without merging it."""
     NO_PROGRESS = "no_progress"
-    """Too many of its attempts have ended in a way that costs no try."""
+    """Too many of the task's attempts have ended in ways that do not count as failures."""
 
 
 class ConflictCause(StrEnum):
-    """Why a submission no longer fits, and which commit a ``ConflictSource`` names for that."""
+    """Says why a submission can no longer be merged, and so which commit a ``ConflictSource`` names."""
 
     FILES = "files"
     """Git cannot merge it. The commit is the target's oldest change to those files that the submission lacks."""
@@ -80,21 +82,25 @@ class ConflictCause(StrEnum):
     """It lacks a commit that a person has pushed to its pull request."""
 
 
-class ConflictSource(Item, frozen=True):
-    """Tells one conflict from another. ``cause`` is a value of ``ConflictCause``, which explains ``commit``."""
+class ConflictSource(StateValue, frozen=True):
+    """Identifies a conflict, so that a repeated one can be recognised.
+
+    ``cause`` is a value of ``ConflictCause``, which explains ``commit``.
+    """
 
     cause: str
     commit: str
 
 
-class Attempt(Item, frozen=True):
-    """One finished run of one agent on one task.
+class Attempt(StateValue, frozen=True):
+    """Records one finished run of one agent on one task.
 
-    ``number`` is the claim it belongs to; a review has the number of the attempt it judged. ``role``, ``outcome`` and
-    ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared as text, so
-    that an older SDK still reads a board with values that came later. ``base`` is the commit on which it began, and
-    ``merges`` how many tasks were finished then. ``transcript`` is the hash of its output, which stays out of the log.
-    ``kind`` names the agent's program, such as ``claude``. ``conflict`` says why its submission did not fit.
+    ``number`` is the claim that it belongs to, and a review has the number of the attempt that it reviewed. ``role``,
+    ``outcome`` and ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared
+    as text, so that an older SDK can still read a board with newer values. ``base`` is the commit on which the attempt
+    began, and ``merges`` is how many tasks were finished then. ``transcript`` is the hash of its output, which stays
+    out of the log. ``kind`` names the agent's program, such as ``claude``. ``conflict`` says why its submission could
+    not be merged.
     """
 
     number: int
@@ -114,12 +120,12 @@ class Attempt(Item, frozen=True):
     conflict: ConflictSource | msgspec.UnsetType = msgspec.UNSET
 
 
-class Wait(Item, frozen=True):
-    """Why an open or stuck task waits, other than for its dependencies or because it failed.
+class Wait(StateValue, frozen=True):
+    """Says why an open or stuck task is waiting, if the reason is neither its dependencies nor a failure.
 
     ``outcome`` is blocked, question, unavailable, conflict, or a value of ``WaitCause``. A blocked task is tried again
-    once ``until_merges`` tasks are finished. ``until_ms`` is when an unavailable agent expects to work again; 0 if it
-    did not say.
+    once ``until_merges`` tasks are finished. ``until_ms`` is when an unavailable agent expects to work again, or 0 if
+    it did not say.
     """
 
     outcome: str

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
 class FindingKind(StrEnum):
-    """What was noticed about a submission. docs/reference/evidence.md explains each."""
+    """Names the kinds of findings about a submission. docs/reference/evidence.md explains each."""
 
     CHECK_WEAKENED = "check_weakened"
     REPORT_MISSING = "report_missing"
@@ -35,10 +35,10 @@ class FindingKind(StrEnum):
     UNEXPECTED_FILES = "unexpected_files"
 
 
-class Finding(Item, frozen=True):
-    """Something that whoever reads a submission should know. ``kind`` holds a value of ``FindingKind``.
+class Finding(StateValue, frozen=True):
+    """Describes a finding that a submission's reviewer should know about. ``kind`` holds a value of ``FindingKind``.
 
-    ``subjects`` are the first of the tests, files or commands that it is about, and ``more`` counts the others.
+    ``subjects`` are the first of the tests, files or commands that it concerns, and ``more`` counts the others.
     """
 
     kind: str
@@ -47,22 +47,22 @@ class Finding(Item, frozen=True):
 
 
 class RunKind(StrEnum):
-    """Which command ran on which files. "Old" is the base of the attempt, and "new" its submission."""
+    """Says which command ran on which files. "Old" means the base of the attempt, and "new" means its submission."""
 
     BASE = "base"
     SUBMISSION = "submission"
     OLD_TESTS = "old_tests"
-    """The old tests on the new code."""
+    """The old tests ran on the new code."""
     NEW_TESTS = "new_tests"
-    """The new tests on the old code."""
+    """The new tests ran on the old code."""
     OLD_SETTINGS = "old_settings"
-    """The new code and tests under the old settings of the check."""
+    """The new code and tests ran with the old settings of the check."""
     ACCEPTANCE_BEFORE = "acceptance_before"
     ACCEPTANCE_AFTER = "acceptance_after"
 
 
 class RunOutcome(StrEnum):
-    """What a run has shown."""
+    """Gives the result of one test run on a submission."""
 
     PASSED = "passed"
     FAILED = "failed"
@@ -79,11 +79,13 @@ class RunOutcome(StrEnum):
     NOT_RUN = "not_run"
 
 
-class EvidenceRun(Item, frozen=True):
-    """One result of testing a submission. ``kind`` and ``outcome`` hold values of ``RunKind`` and ``RunOutcome``.
+class EvidenceRun(StateValue, frozen=True):
+    """Records one result of testing a submission.
 
-    ``tests_passed`` is None if the runner has reported no single tests. ``starts`` says how often the command ran for
-    this submission, and ``duration_ms`` how long that took. Both are 0 if the result was already known.
+    ``kind`` and ``outcome`` hold values of ``RunKind`` and ``RunOutcome``.
+
+    ``tests_passed`` is None if the test runner reported no individual tests. ``starts`` says how often the command ran
+    for this submission, and ``duration_ms`` how long that took. Both are 0 if the result was already known.
     """
 
     kind: str

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class TakenWork(Item, frozen=True):
-    """The ``commit`` of the user's ``branch`` that has a copy of the work of a ``merge``, as a squash does."""
+class TakenWork(StateValue, frozen=True):
+    """Names the ``commit`` on the user's ``branch`` that contains a copy of the work of a ``merge``, as a squash
+    commit does.
+    """
 
     merge: str
     commit: str
@@ -16,30 +18,34 @@ class TakenWork(Item, frozen=True):
 
 
 class RebuildChoice(StrEnum):
-    """What a person wants for merged work when the target is rebuilt."""
+    """Says what a person wants done with merged work when the target is rebuilt."""
 
     KEEP = "keep"
-    """Carry it over, and offer it again."""
+    """Keep the work on the rebuilt target, and offer it again."""
     TAKEN = "taken"
-    """Their branch has as much of it as they want."""
+    """The user's branch already has as much of the work as they want."""
     REDO = "redo"
     DROP = "drop"
 
 
-class RebuildAnswer(Item, frozen=True):
-    """A value of ``RebuildChoice`` for a ``commit`` of the target: the merge of a ``task``, or a foreign commit."""
+class RebuildAnswer(StateValue, frozen=True):
+    """Holds a person's ``RebuildChoice`` for a ``commit`` of the target, which is either the merge of a ``task`` or
+    a foreign commit.
+    """
 
     commit: str
     choice: str
     task: str = ""
 
 
-class Following(Item, frozen=True):
-    """How the target follows the user's ``branch``. ``version`` counts the steps that have changed this record.
+class Following(StateValue, frozen=True):
+    """Records how the target follows the user's ``branch``.
 
-    ``commit`` contains every commit that the target has got from that branch. A person may have ``requested`` that the
-    target be rebuilt, with ``answers``. ``replaced`` are the latest tips that rebuilding has left behind, and
-    ``removed`` the oldest commits below them that the user had taken out of their branch.
+    ``version`` counts the transitions that have changed this record.
+
+    ``commit`` contains every commit that the target has received from that branch. A person may have ``requested`` that
+    the target be rebuilt, with ``answers``. ``replaced`` are the latest tips that rebuilds have left behind, and
+    ``removed`` are the oldest commits below them that the user had removed from their branch.
     """
 
     branch: str = ""

@@ -6,40 +6,45 @@ from enum import StrEnum
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 from swoosh.state.board.following import Following
 
 
 class CheckPurpose(StrEnum):
-    """What a check was run on."""
+    """Says which combination of target and submissions a check was run on."""
 
     BATCH = "batch"
-    """The target with one or more submissions merged into it."""
+    """The check ran on the target with one or more submissions merged into it."""
     TARGET = "target"
-    """The target by itself, to learn whether a failure is a submission's fault."""
+    """The check ran on the target alone, to learn whether a submission is the cause of a failure."""
     COMMITS = "commits"
-    """The target with commits that are no submissions: the user's newest ones, or merged work that is restored."""
+    """The check ran on the target with commits that are not submissions: the user's newest ones, or merged work
+    that is being restored.
+    """
     DIAGNOSIS = "diagnosis"
-    """A failing submission on an older target, to find the task together with which it fails."""
+    """The check ran on a failing submission with an older target, to find the task in combination with which it
+    fails.
+    """
 
 
 class CheckOutcome(StrEnum):
-    """How a check ended. A project without a check passes it."""
+    """Says how a check ended. In a project without a check command, it always passes."""
 
     PASSED = "passed"
     FAILED = "failed"
     SETUP_FAILED = "setup_failed"
 
 
-class Check(Item, frozen=True):
-    """One run of the setup command and the check on a git tree. A project's checks are numbered from 1.
+class Check(StateValue, frozen=True):
+    """Records one run of the setup command and the check on a git tree. A project's checks are numbered from 1.
 
     ``purpose`` and ``outcome`` hold values of ``CheckPurpose`` and ``CheckOutcome``. ``rules`` is the
-    ``TaskRules.check_hash`` of the commands; the log entry has their text. ``tasks`` counts the submissions that were
-    checked together. ``output`` is the hash of what was printed, which stays on the machine that ran the check.
-    A check that passed without ``output`` has run no check command.
-    ``machine`` tells apart the places where checks run, since a merger believes only the failures of its own.
-    ``flaky`` says that it passed on a tree on which the same machine's check before had failed.
+    ``TaskRules.check_hash`` of the commands, whose text is in the log entry. ``tasks`` counts the submissions that were
+    checked together. ``output`` is the hash of the output, which stays on the machine that ran the check. A check that
+    passed without ``output`` has run no check command.
+
+    ``machine`` identifies where the check ran, since a merger trusts only the failures on its own machine. ``flaky``
+    means that it passed on a tree on which the same machine's previous check had failed.
     """
 
     number: int
@@ -56,12 +61,15 @@ class Check(Item, frozen=True):
 
     @property
     def passed(self) -> bool:
-        """Whether setup and check succeeded."""
+        """Return whether both the setup command and the check succeeded."""
         return self.outcome == CheckOutcome.PASSED
 
 
-class RunningCheck(Item, frozen=True):
-    """The check that was started last, until one ends. If its merger has died, it is over at ``until_ms``."""
+class RunningCheck(StateValue, frozen=True):
+    """Describes the most recently started check, until a check ends.
+
+    If its merger has died, it counts as over at ``until_ms``.
+    """
 
     purpose: str
     tasks: tuple[str, ...]
@@ -69,11 +77,12 @@ class RunningCheck(Item, frozen=True):
     until_ms: int
 
 
-class MergeWarning(Item, frozen=True):
-    """Something that a merger wants people to know, about the project or about one ``task``.
+class MergeWarning(StateValue, frozen=True):
+    """Holds a merger's warning for people, about the project or about one ``task``.
 
-    ``code`` is its reason code. ``text`` says what has happened, ``advice`` what to do, and ``detail`` has the output
-    of a check. ``commit`` tells one occurrence from the next, and ``since_ms`` is when this one was first recorded.
+    ``code`` is its reason code. ``text`` says what happened, ``advice`` says what to do, and ``detail`` has the output
+    of a check. ``commit`` distinguishes one occurrence from the next, and ``since_ms`` is when this one was first
+    recorded.
     """
 
     code: str
@@ -86,16 +95,16 @@ class MergeWarning(Item, frozen=True):
 
     @property
     def key(self) -> tuple[str, str]:
-        """Its code and task. A board has at most one warning with each key."""
+        """Return the warning's code and task. A board has at most one warning with each such key."""
         return self.code, self.task
 
 
-class MergeQueue(Item, frozen=True):
-    """What the log knows of the target and its checks. The queue itself consists of the accepted tasks.
+class MergeQueue(StateValue, frozen=True):
+    """Records the state of the target branch and its checks. The queue itself consists of the accepted tasks.
 
-    ``commit`` is where the target ``branch`` belongs; both are empty until a merger has recorded them. ``checks`` are
-    the latest ones, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of the output if
-    the target has failed its last check by itself. ``foreign`` are the latest commits that others have put on it.
+    ``commit`` is where the target ``branch`` should point, and both are empty until a merger has recorded them.
+    ``checks`` are the latest checks, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of
+    the output if the target alone failed its last check. ``foreign`` are the latest commits that others have put on it.
 
     ``discarded`` are the latest tips that a person has given up by resetting the target. ``resets`` counts the resets,
     and ``resetting`` is true until a merger has confirmed that the branch has followed the last one.

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class AnsweredQuestion(Item, frozen=True):
-    """What an agent asked about a task, and what a person answered."""
+class AnsweredQuestion(StateValue, frozen=True):
+    """Holds an agent's question about a task, and a person's answer."""
 
     question: str
     answer: str
 
 
-class TaskMessage(Item, frozen=True):
-    """What the principal ``by`` has told the agents that work on a task. A task's messages are numbered from 1."""
+class TaskMessage(StateValue, frozen=True):
+    """Holds a message from the principal ``by`` to the agents that work on a task.
+
+    A task's messages are numbered from 1.
+    """
 
     number: int
     text: str
@@ -24,25 +27,28 @@ class TaskMessage(Item, frozen=True):
 
 
 class RequestKind(StrEnum):
-    """What a running agent wants from a person."""
+    """Says whether a running agent asks a person for permission or asks a question."""
 
     PERMISSION = "permission"
     QUESTION = "question"
 
 
-class Choice(Item, frozen=True):
-    """An answer that an agent offers. ``allows`` says that it grants a permission."""
+class Choice(StateValue, frozen=True):
+    """Describes one answer that an agent offers for its request. ``allows`` means that it grants a permission."""
 
     id: str
     label: str
     allows: bool = False
 
 
-class AgentRequest(Item, frozen=True):
-    """Something for which a running agent waits. The requests of an attempt are numbered from 1.
+class AgentInputRequest(StateValue, frozen=True):
+    """Holds a question or a request for permission for whose answer a running agent waits.
 
-    ``kind`` is a value of ``RequestKind``, and ``detail`` the command or change that it is about. ``answer`` is the id
-    of a choice, or any text if there are no choices; None until a person has given it. A ``withdrawn`` one needs none.
+    The requests of an attempt are numbered from 1.
+
+    ``kind`` is a value of ``RequestKind``, and ``detail`` is the command or change that it concerns. ``answer`` is the
+    id of a choice, or any text if there are no choices, and is None until a person has answered. A ``withdrawn``
+    request needs no answer.
     """
 
     number: int

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 PRIORITY_NORMAL, PRIORITY_LOWEST = 2, 4
 """Priorities go from 0, the most urgent, to 4."""
-ORDER_STEP = 1 << 20
-"""The distance between the places of two tasks that were added one after the other. Others fit in between."""
+TASK_ORDER_SPACING = 1 << 20
+"""The positions of two tasks that were added one after the other are this far apart, so that others fit in between."""
 
 
-class PlanOrigin(Item, frozen=True):
-    """The plan file that a task comes from, and its phase there.
+class PlanOrigin(StateValue, frozen=True):
+    """Names the plan file that a task comes from, and its phase in that file.
 
-    ``digest`` identifies what the file said when the task last followed it. ``withdrawn`` says that the file
-    no longer asks for the task. If the task is dropped, the file is the reason, and not a person.
+    ``digest`` identifies the file's text for the task when the two were last synchronised. ``withdrawn`` means that the
+    file no longer asks for the task. If such a task is dropped, the file is the reason, and not a person.
     """
 
     file: str
@@ -25,8 +25,8 @@ class PlanOrigin(Item, frozen=True):
     withdrawn: bool = False
 
 
-class ProposedTask(Item, frozen=True):
-    """A task that an agent proposes for a goal; see ``BoardTask``."""
+class ProposedTask(StateValue, frozen=True):
+    """Describes a task that an agent proposes for a goal. ``BoardTask`` explains the fields."""
 
     id: str
     title: str
@@ -38,7 +38,7 @@ class ProposedTask(Item, frozen=True):
     acceptance: str | msgspec.UnsetType = msgspec.UNSET
 
 
-class Goal(Item, frozen=True):
+class Goal(StateValue, frozen=True):
     """Marks a task whose result is a plan. Its latest ``proposal`` stays until it is approved, and is then ``added``.
 
     With ``auto_accept``, a proposal needs no approval.
@@ -49,10 +49,10 @@ class Goal(Item, frozen=True):
     added: tuple[str, ...] = ()
 
 
-class IssueDetails(Item, frozen=True):
-    """When a task's issue arrived, and its labels and priority as they were sent.
+class IssueDetails(StateValue, frozen=True):
+    """Records when a task's issue arrived, and the issue's labels and priority as they were sent.
 
-    They only inform. The ``labels`` of the task itself decide which agents may take it.
+    They are only informational. The ``labels`` of the task itself decide which agents may take it.
     """
 
     added_ms: int

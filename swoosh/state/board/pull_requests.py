@@ -6,22 +6,25 @@ from enum import StrEnum
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
 class ForgeKind(StrEnum):
-    """The API of a forge. Forgejo has that of Gitea."""
+    """Names the API of a forge. Forgejo uses that of Gitea."""
 
     GITHUB = "github"
     GITLAB = "gitlab"
     GITEA = "gitea"
 
 
-class Delivery(Item, frozen=True):
-    """Accepted work is delivered as pull requests, at a forge of the kind ``forge``, and only the forge merges it.
+class Delivery(StateValue, frozen=True):
+    """Says that accepted work is delivered as pull requests at a forge of the kind ``forge``, and that only the forge
+    merges it.
 
-    A task whose request is closed waits for a person. With ``reopens``, it is opened again at the cost of a try.
-    Statechart 6 adds ``stacks``: a task may begin as soon as those that it comes after are in open requests.
+    A task whose pull request is closed waits for a person. With ``reopens``, it is reopened instead, which counts as a
+    failed attempt.
+
+    Statechart 6 adds ``stacks``: a task may begin as soon as its dependencies are in open pull requests.
     """
 
     forge: str
@@ -30,34 +33,38 @@ class Delivery(Item, frozen=True):
 
 
 class PullState(StrEnum):
-    """Where a pull request stands."""
+    """Says whether a pull request is open, merged or closed."""
 
     OPEN = "open"
     MERGED = "merged"
     CLOSED = "closed"
 
 
-class Dependency(Item, frozen=True):
-    """An unmerged task on which a pull request builds, and the submission of it that the request includes, if any."""
+class Dependency(StateValue, frozen=True):
+    """Names an unmerged task on which a pull request builds, and that task's submission if the pull request
+    includes it.
+    """
 
     task: str
     commit: str | None = None
 
 
-class PullContent(Item, frozen=True):
-    """The commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
+class PullContent(StateValue, frozen=True):
+    """Identifies the commits of a pull request. The task's own change is the difference between ``base`` and
+    ``head``.
+    """
 
     base: str
     head: str
     dependencies: tuple[Dependency, ...] = ()
 
 
-class PullRequest(Item, frozen=True):
-    """A task's latest pull request, and the submission ``commit`` that was last delivered to it.
+class PullRequest(StateValue, frozen=True):
+    """Records a task's latest pull request, and the submission ``commit`` that was last delivered to it.
 
-    ``state`` is a value of ``PullState``. Statechart 6 adds the rest. Without ``content``, the request has the
-    submission itself. Tasks may begin on top of a ``stackable`` one. ``altered`` says that people have changed the
-    work before they merged it.
+    ``state`` is a value of ``PullState``. Statechart 6 adds the other fields. Without ``content``, the pull request
+    contains the submission itself. Tasks may begin on top of a ``stackable`` one. ``altered`` means that people changed
+    the work before they merged it.
     """
 
     number: int
@@ -69,13 +76,13 @@ class PullRequest(Item, frozen=True):
     altered: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def pushed(self) -> str:
-        """The newest commit that SWOOSH has put there for the submission."""
+    def last_pushed_commit(self) -> str:
+        """Return the newest commit that SWOOSH has pushed to the pull request for the submission."""
         return self.content.head if self.content else self.commit
 
 
 class SteeringAction(StrEnum):
-    """What a person at the forge wants for a task."""
+    """Names the action that a person at the forge requests for a task."""
 
     MESSAGE = "message"
     ANSWER = "answer"
@@ -85,16 +92,16 @@ class SteeringAction(StrEnum):
     """The events are only recorded as handled."""
 
 
-class HandledEvents(Item, frozen=True):
-    """The comments, reviews and other events at the forge that have been acted on for a task.
+class HandledEvents(StateValue, frozen=True):
+    """Records which comments, reviews and other events at the forge have been handled for a task.
 
-    ``latest`` has their ids, each with its time by the forge's clock. When it is full, the oldest ones leave it, and
+    ``latest`` has their ids, each with its time by the forge's clock. When it is full, the oldest are dropped, and
     everything before ``before_ms`` counts as handled.
     """
 
     latest: dict[str, int] = {}
     before_ms: int = 0
 
-    def has(self, event: str, at_ms: int) -> bool:
-        """Whether the event with this id and time has been acted on."""
+    def contains_event(self, event: str, at_ms: int) -> bool:
+        """Return whether the event with this id and time has been handled."""
         return event in self.latest or at_ms < self.before_ms

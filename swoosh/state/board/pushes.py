@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
 class PushCause(StrEnum):
-    """Why a submission was not pushed."""
+    """Says why a submission was not pushed."""
 
     WITHHELD = "withheld"
     """It seems to contain a secret, or changes a protected CI file."""
@@ -16,11 +16,11 @@ class PushCause(StrEnum):
     """The remote does not let its machine push there, whatever the work is."""
 
 
-class Unpushed(Item, frozen=True):
-    """A submission that only its ``machine`` has, in a project whose machines share a remote.
+class Unpushed(StateValue, frozen=True):
+    """Describes a submission that exists only on its ``machine``, in a project whose machines share a remote.
 
-    ``cause`` is a value of ``PushCause``, and ``reason`` has the findings or the remote's words. An operator may have
-    ``allowed`` the push. It has been like this since ``since_ms``.
+    ``cause`` is a value of ``PushCause``, and ``reason`` has the findings or the remote's error message. An operator
+    may have ``allowed`` the push. The submission has been unpushed since ``since_ms``.
     """
 
     machine: str

@@ -8,9 +8,9 @@ import msgspec
 from msgspec import field
 
 from swoosh import canonical
-from swoosh.hashing import digest_hex
+from swoosh.hashing import compute_hex_digest
 from swoosh.merkle import MerkleMap
-from swoosh.state.base import Item, Region
+from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.board.agents import AgentPause, AgentPool
 from swoosh.state.board.merge_queue import MergeQueue
 from swoosh.state.board.messages import AnsweredQuestion
@@ -19,17 +19,18 @@ from swoosh.state.board.task import BoardTask
 from swoosh.state.board.usage import Budget, ProjectUsage
 
 
-class TaskRules(Item, frozen=True):
-    """How the tasks of a project become part of its repository.
+class TaskRules(StateValue, frozen=True):
+    """Holds the rules by which a project's tasks are merged into its repository.
 
-    Agents begin on branch ``base``. Accepted work is merged into ``target`` after the command ``check`` has succeeded;
-    an empty one checks nothing. ``approvals`` are needed for each task, and after ``tries`` failures a person decides.
+    Agents begin on the branch ``base``. Accepted work is merged into ``target`` after the command ``check`` has
+    succeeded, and an empty command checks nothing. Each task needs ``approvals`` approvals, and after ``tries``
+    failures a person decides.
 
     Statechart 5 adds ``setup``, a command that prepares each workspace; ``protected``, patterns of paths whose change
-    needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next. No
-    attempt begins while the agents are ``paused``, or once the ``task_budget`` or the ``day_budget`` is spent.
-    ``follow_ups`` is how many tasks agents may add in all, and ``answers`` are those that apply to every task. With
-    ``delivery``, no merger merges a task: a forge does.
+    needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next. No attempt
+    begins while the agents are ``paused``, or once the ``task_budget`` or the ``day_budget`` is spent. ``follow_ups``
+    is how many tasks agents may add in total, and ``answers`` apply to every task. With ``delivery``, a forge merges
+    the tasks instead of a merger.
     """
 
     base: str = ""
@@ -49,15 +50,18 @@ class TaskRules(Item, frozen=True):
 
     @property
     def check_hash(self) -> str:
-        """A short hash of the setup command and the check. The result of a check counts only while it is the same."""
-        return digest_hex("check", canonical.encode([self.setup or "", self.check]))[:16]
+        """Return a short hash of the setup and check commands.
+
+        The result of a check counts only while this hash is unchanged.
+        """
+        return compute_hex_digest("check", canonical.encode([self.setup or "", self.check]))[:16]
 
 
-class Tasks(Region, frozen=True):
-    """The board: tasks that any agent of the project may take.
+class Tasks(StateRegion, frozen=True):
+    """Holds the board, whose tasks any agent of the project may take.
 
-    ``follow_ups`` counts the tasks that agents have added. ``pools`` are the agents that have said that they are there,
-    by the principal that speaks for them.
+    ``follow_ups`` counts the tasks that agents have added. ``pools`` has the agent pools that have announced
+    themselves, by the principal that signs for them.
     """
 
     phase: str = "OPEN"
@@ -70,17 +74,17 @@ class Tasks(Region, frozen=True):
 
     @property
     def unfinished_count(self) -> int:
-        """How many tasks are not finished."""
+        """Return the number of tasks that are not finished."""
         return self.entries.count(_is_unfinished)
 
     @property
     def count_against_limit(self) -> int:
-        """How many tasks count against ``TASKS_MAX``."""
+        """Return the number of tasks that count against ``TASKS_MAX``."""
         return self.entries.count(_counts_against_limit)
 
-    def unfinished(self) -> Iterator[tuple[str, BoardTask]]:
-        """The tasks that are not finished, without a walk over all the others."""
-        return self.entries.where(_is_unfinished)
+    def iter_unfinished_tasks(self) -> Iterator[tuple[str, BoardTask]]:
+        """Yield the unfinished tasks, without visiting all the finished ones."""
+        return self.entries.iter_matching(_is_unfinished)
 
 
 def _is_unfinished(task: BoardTask) -> bool:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class LineComment(Item, frozen=True):
-    """A reviewer's comment on a line of a submission; on the whole file if ``line`` is 0.
+class LineComment(StateValue, frozen=True):
+    """Holds a reviewer's comment on one line of a submission, or on the whole file if ``line`` is 0.
 
-    ``quote`` is the code that it is about. With ``removed``, the line is one of the file before the change.
+    ``quote`` is the code that it refers to. With ``removed``, the line number refers to the file before the change.
     """
 
     file: str
@@ -20,8 +20,9 @@ class LineComment(Item, frozen=True):
     removed: bool = False
 
 
-class PastVerdict(Item, frozen=True):
-    """A verdict of the principal ``by`` on the submission ``commit``, which attempt number ``attempt`` had made.
+class PastVerdict(StateValue, frozen=True):
+    """Records the verdict of the principal ``by`` on the submission ``commit``, which was made in attempt number
+    ``attempt``.
 
     Statechart 6 adds the submission's ``base``, and the id of its ``change``.
     """

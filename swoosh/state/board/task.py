@@ -8,14 +8,14 @@ from enum import StrEnum
 import msgspec
 
 from swoosh import limits
-from swoosh.principal import WHOOSH_CALLER
-from swoosh.state.base import Item
+from swoosh.principal import WHOOSH_CALLER_PREFIX
+from swoosh.state.base import StateValue
 from swoosh.state.board.attempts import Attempt, Wait
 from swoosh.state.board.evidence import EvidenceRun, Finding
 from swoosh.state.board.following import TakenWork
 from swoosh.state.board.merge_queue import Check
-from swoosh.state.board.messages import AgentRequest, AnsweredQuestion, TaskMessage
-from swoosh.state.board.plans import ORDER_STEP, PRIORITY_NORMAL, Goal, IssueDetails, PlanOrigin
+from swoosh.state.board.messages import AgentInputRequest, AnsweredQuestion, TaskMessage
+from swoosh.state.board.plans import PRIORITY_NORMAL, TASK_ORDER_SPACING, Goal, IssueDetails, PlanOrigin
 from swoosh.state.board.pull_requests import HandledEvents, PullRequest, PullState
 from swoosh.state.board.pushes import PushCause, Unpushed
 from swoosh.state.board.reviews import PastVerdict
@@ -24,21 +24,23 @@ from swoosh.state.verdict import Verdict
 
 
 class TaskState(StrEnum):
-    """Where a task stands. The values are those of ``BoardTask.state``."""
+    """Lists the states of a task on the board, which are the values of ``BoardTask.state``."""
 
     OPEN = "OPEN"
     CLAIMED = "CLAIMED"
     DONE = "DONE"
-    """Submitted, and awaits verdicts."""
+    """The work is submitted, and awaits verdicts."""
     ACCEPTED = "ACCEPTED"
-    """Approved, and awaits its merge."""
+    """The work is approved, and awaits its merge."""
     MERGED = "MERGED"
     STUCK = "STUCK"
-    """Waits for a person: it has used up its tries or its budget, was stopped, or an agent has asked a question."""
+    """The task waits for a person: it has reached its retry limit or its budget, was stopped, or an agent has asked
+    a question.
+    """
     DROPPED = "DROPPED"
 
 
-class BoardTask(Item, frozen=True):
+class BoardTask(StateValue, frozen=True):
     """One task on the board of a project. Tasks are numbered in the order in which they were added.
 
     ``state`` is a value of ``TaskState``. ``outside`` marks a text that a stranger may have written. ``owner`` signs
@@ -124,7 +126,7 @@ class BoardTask(Item, frozen=True):
     past_verdicts: tuple[PastVerdict, ...] | msgspec.UnsetType = msgspec.UNSET
     messages: tuple[TaskMessage, ...] | msgspec.UnsetType = msgspec.UNSET
     messages_read: int | msgspec.UnsetType = msgspec.UNSET
-    request: AgentRequest | msgspec.UnsetType = msgspec.UNSET
+    request: AgentInputRequest | msgspec.UnsetType = msgspec.UNSET
     priority: int | msgspec.UnsetType = msgspec.UNSET
     order: int | msgspec.UnsetType = msgspec.UNSET
     labels: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
@@ -153,88 +155,99 @@ class BoardTask(Item, frozen=True):
 
     @property
     def first_merge(self) -> str:
-        """The commit that first merged its submission. Unlike ``merged``, it stays when the target is rebuilt."""
+        """Return the commit that first merged the task's submission.
+
+        Unlike ``merged``, it does not change when the target is rebuilt.
+        """
         return self.merged and (self.carried_from or self.merged)
 
     @property
     def effective_priority(self) -> int:
-        """Its priority, or the normal one."""
+        """Return the task's priority, or the normal priority if none is set."""
         return PRIORITY_NORMAL if self.priority is msgspec.UNSET else self.priority
 
     @property
     def effective_order(self) -> int:
-        """Its place among the tasks. Without an ``order``, that follows from its number."""
-        return self.order or self.number * ORDER_STEP
+        """Return the task's position among the tasks. Without an ``order``, it is derived from the task's number."""
+        return self.order or self.number * TASK_ORDER_SPACING
 
     @property
     def messages_sent(self) -> int:
-        """How many messages people have sent about it."""
+        """Return how many messages people have sent about the task."""
         return self.messages[-1].number if self.messages else 0
 
     @property
-    def open_request(self) -> AgentRequest | None:
-        """The request for whose answer its agent waits now."""
+    def open_request(self) -> AgentInputRequest | None:
+        """Return the request whose answer the task's agent is waiting for, or None."""
         return self.request if self.request and self.request.answer is None and not self.request.withdrawn else None
 
     @property
     def awaited_push(self) -> Unpushed | None:
-        """Why its submission cannot be reviewed by agents or merged yet, if that is still to be pushed."""
+        """Return the details of a pending push, or None.
+
+        Until the submission is pushed, it cannot be reviewed by agents or merged.
+        """
         return self.unpushed if self.unpushed and self.state in ("DONE", "ACCEPTED") else None
 
     @property
     def is_push_allowed(self) -> bool:
-        """Whether an operator has allowed the awaited push, or has approved the held work."""
+        """Return whether an operator has allowed the pending push, or has approved the held work."""
         push = self.awaited_push
         return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))
 
     @property
     def is_withheld(self) -> bool:
-        """Whether its submission stays on its machine until an operator decides."""
+        """Return whether the submission stays on its machine until an operator decides."""
         push = self.awaited_push
         return push is not None and push.cause == PushCause.WITHHELD and not self.is_push_allowed
 
     @property
     def open_pull_request(self) -> PullRequest | None:
-        """Its pull request, if that is open as far as the log knows."""
+        """Return the task's pull request if the log records it as open, and otherwise None."""
         return self.pull_request if self.pull_request and self.pull_request.state == PullState.OPEN else None
 
     @property
     def is_delivered(self) -> bool:
-        """Whether its accepted submission is in an open pull request, so that it waits for people at the forge."""
+        """Return whether the accepted submission is in an open pull request, and so waits for people at the forge."""
         pull = self.open_pull_request
         return self.state == "ACCEPTED" and pull is not None and pull.commit == self.commit
 
     def has_handled(self, event: str, at_ms: int) -> bool:
-        """Whether the event at the forge with this id and time has been acted on."""
-        return (self.handled or HandledEvents()).has(event, at_ms)
+        """Return whether the forge's event with this id and time has been handled."""
+        return (self.handled or HandledEvents()).contains_event(event, at_ms)
 
     def is_written_by(self, principal: str) -> bool:
-        """Whether this principal may have written part of the work."""
+        """Return whether this principal may have written part of the work."""
         return principal == self.owner or principal in (self.authors or ())
 
     @property
     def is_finished(self) -> bool:
-        """Whether nothing more happens to it: merged, dropped, or accepted without a commit that could be merged."""
+        """Return whether the task is merged, dropped, or accepted without a commit that could be merged."""
         return self.state in ("MERGED", "DROPPED") or (self.state == "ACCEPTED" and not self.commit)
 
     @property
     def counts_against_limit(self) -> bool:
-        """Whether it is one of the at most ``TASKS_MAX`` tasks. A finished task is not. Nor is one that a caller of
-        WHOOSH's routes has completed, because those callers know no further step."""
+        """Return whether the task counts against ``TASKS_MAX``.
+
+        A finished task does not. Nor does one that a caller of WHOOSH's routes has completed, because those callers
+        know no further step.
+        """
         return not (self.is_finished or self.is_completed_by_caller)
 
     @property
     def is_completed_by_caller(self) -> bool:
-        """Whether a caller of WHOOSH's routes has handed in its result, and it is not merged."""
-        return self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER)
+        """Return whether a caller of WHOOSH's routes has submitted the task's result, and it is not merged."""
+        return self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER_PREFIX)
 
     @property
     def ended_claim(self) -> Attempt | None:
-        """The record of its latest claim, if that has ended."""
+        """Return the attempt that records the task's latest claim, or None if that claim has not ended."""
         return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
 
-    def waits_for(self, board: Mapping[str, BoardTask]) -> list[str]:
-        """The tasks that must be finished, or else in a stackable pull request, before this one can begin."""
+    def list_blocking_dependencies(self, board: Mapping[str, BoardTask]) -> list[str]:
+        """List the dependencies that must be finished, or be in a stackable pull request, before this task can
+        begin.
+        """
         unfinished = [name for name in self.after if not board[name].is_finished]
         stacks = {name: stack for name in unfinished if (stack := board[name].stack) is not None}
         is_too_high = len({*stacks}.union(*stacks.values())) > limits.STACK_MAX
@@ -242,7 +255,9 @@ class BoardTask(Item, frozen=True):
 
     @property
     def stack(self) -> tuple[str, ...] | None:
-        """The unmerged tasks below its pull request. None unless other tasks may begin on top of that request."""
+        """Return the unmerged tasks below this task's pull request, or None if other tasks may not begin on top of
+        it.
+        """
         if not (self.pull_request and self.pull_request.stackable and self.is_delivered):
             return None
         return tuple(each.task for each in self.pull_request.content.dependencies) if self.pull_request.content else ()

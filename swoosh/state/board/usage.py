@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from swoosh.state.base import Item
+from swoosh.state.base import StateValue
 
 
-class Usage(Item, frozen=True):
-    """What an attempt used, as its agent reports it. None is unknown, not zero.
+class Usage(StateValue, frozen=True):
+    """Holds the tokens and cost of an attempt, as its agent reports them. None means unknown, not zero.
 
     ``input_tokens`` includes ``cached_tokens``. ``cost_micros`` is in millionths of a US dollar.
     """
@@ -18,17 +18,17 @@ class Usage(Item, frozen=True):
 
     @property
     def tokens(self) -> int | None:
-        """Input and output together. Budgets count these."""
+        """Return the sum of input and output tokens, which is the number that budgets count."""
         if self.input_tokens is None and self.output_tokens is None:
             return None
         return (self.input_tokens or 0) + (self.output_tokens or 0)
 
 
-class UsageTotal(Item, frozen=True):
-    """What several attempts and reviews have used, including what running ones have reported so far.
+class UsageTotal(StateValue, frozen=True):
+    """Sums the usage of several attempts and reviews, including what running ones have reported so far.
 
     ``attempts`` and ``duration_ms`` count those that have ended. ``without_tokens`` and ``without_cost`` say how many
-    of them did not report that figure; the sum is then too low. A figure that none has reported is None.
+    of them did not report that figure, in which case the sum is too low. A figure that none has reported is None.
     """
 
     usage: Usage = Usage()
@@ -38,15 +38,15 @@ class UsageTotal(Item, frozen=True):
     without_cost: int = 0
 
 
-class ProjectUsage(Item, frozen=True):
-    """What the agents of a project have used: in all, and on each of the latest days in UTC on which they worked."""
+class ProjectUsage(StateValue, frozen=True):
+    """Holds the usage of a project's agents, in total and for each recent day (in UTC) on which they worked."""
 
     total: UsageTotal = UsageTotal()
     days: dict[str, UsageTotal] = {}
 
 
-class Budget(Item, frozen=True):
-    """How much may be used. It is spent when one of its limits is reached. None is no limit."""
+class Budget(StateValue, frozen=True):
+    """Limits tokens and cost. The budget is spent when either limit is reached, and None means no limit."""
 
     tokens: int | None = None
     cost_micros: int | None = None

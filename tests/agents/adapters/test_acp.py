@@ -9,17 +9,17 @@ from acp import RequestError, schema
 
 from cluster.agents import process
 from cluster.agents.adapters.acp import conversation
-from cluster.agents.adapters.acp.calls import Call
-from cluster.agents.adapters.acp.permissions import Permissions
-from cluster.agents.adapters.acp.usage import Meter
-from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.adapters.acp.calls import AcpToolCall
+from cluster.agents.adapters.acp.permissions import PermissionPolicy
+from cluster.agents.adapters.acp.usage import UsageMeter
+from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.doctor import Level, _chosen_agent
-from cluster.agents.policy.attempts.agent_requests import as_question
-from cluster.agents.policy.runs import Stop
+from cluster.agents.local.doctor import Severity, _check_chosen_agent
+from cluster.agents.policy.attempts.agent_requests import format_unanswered_request
+from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh import limits
 from swoosh.state import AttemptCause, AttemptRole, Usage
 from tests.helpers.acp_agent import block, serving
@@ -50,10 +50,10 @@ class Rig:
         return self.agent
 
     def launch(self, command, role=AttemptRole.WORK, **options):
-        launcher = ProcessLauncher(adapter_for(f"acp {command}"), self._root / "logs", self.clock, **options)
+        launcher = ProcessLauncher(create_adapter(f"acp {command}"), self._root / "logs", self.clock, **options)
         self.execution = launcher.prepare(job(role=role, check="make test"), self.workspace)
         self.running = asyncio.ensure_future(self.execution.run())
-        self._stack.push_async_callback(end_all, [self.running])
+        self._stack.push_async_callback(cancel_and_wait, [self.running])
         return self.running
 
     async def start(self, *turns, **options):
@@ -172,7 +172,7 @@ async def test_a_request_that_the_agent_withdraws_is_gone(rig):
     async def turn(agent):
         asking = asyncio.ensure_future(agent.may(**command("curl x")))
         await rig.request()
-        await end_all([asking])
+        await cancel_and_wait([asking])
         await until(lambda: rig.execution.request is None, rig.running)
         await done(agent)
 
@@ -228,7 +228,7 @@ async def test_without_an_answer_the_run_ends_as_a_question_and_not_in_silence(r
     assert rig.execution.tell("A message is no answer")
     rig.clock.skips = True
     run = await running
-    assert "run this command? curl x" in as_question(run.unanswered)
+    assert "run this command? curl x" in format_unanswered_request(run.unanswered)
     assert run.exit.seconds >= 60 and rig.execution.request is None
 
 
@@ -283,14 +283,14 @@ async def test_how_a_turn_ends_is_typed(rig, ending, cause, words):
 @pytest.mark.parametrize("program", ["sh -c 'echo Usage: sh; exit 2'", "cat", "sleep 600"])
 async def test_a_program_that_does_not_speak_the_protocol_costs_no_try(rig, program, monkeypatch):
     if program.startswith("sleep"):
-        monkeypatch.setattr(conversation, "START_SECONDS", 0)
+        monkeypatch.setattr(conversation, "SESSION_START_TIMEOUT_SECONDS", 0)
     run = await rig.launch(program)
     assert run.structured and run.unavailable.cause is AttemptCause.UNKNOWN
     assert "Check the command after `acp`" in run.error and ("Usage: sh" in run.error) == ("Usage" in program)
 
 
 async def test_an_agent_that_stays_after_its_work_is_stopped_and_has_succeeded(rig, monkeypatch):
-    monkeypatch.setattr(conversation, "EXIT_SECONDS", 0)
+    monkeypatch.setattr(conversation, "EXIT_GRACE_SECONDS", 0)
     assert (await rig.launch((await rig.serve(done, after="sleep 600")).command)).exit.succeeded
 
 
@@ -311,21 +311,21 @@ async def test_a_silent_agent_is_stopped(rig):
         rig.clock.skips = True
         await asyncio.Future()
 
-    assert (await (await rig.start(turn, silence=30))).exit.stop is Stop.SILENCE
+    assert (await (await rig.start(turn, silence=30))).exit.stop is CommandEndCause.SILENCE
 
 
 @pytest.mark.parametrize(
     ("trouble", "level", "words"),
     [
-        ({}, Level.OK, "has begun a session"),
-        ({"refusal": RequestError.auth_required()}, Level.PROBLEM, "Start `sh` yourself and log in"),
-        ({"version": 7}, Level.PROBLEM, "it speaks version 7"),
+        ({}, Severity.OK, "has begun a session"),
+        ({"refusal": RequestError.auth_required()}, Severity.PROBLEM, "Start `sh` yourself and log in"),
+        ({"version": 7}, Severity.PROBLEM, "it speaks version 7"),
     ],
 )
 async def test_the_doctor_begins_a_session_and_sends_no_prompt(rig, trouble, level, words):
     agent = await rig.serve()
     vars(agent).update(trouble)
-    found = await _chosen_agent(f"acp {agent.command}", None, SandboxMode.OFF, SystemClock())
+    found = await _check_chosen_agent(f"acp {agent.command}", None, SandboxMode.OFF, SystemClock())
     assert found.level is level and words in found.text and agent.prompts == []
 
 
@@ -335,11 +335,13 @@ async def test_the_doctor_begins_a_session_and_sends_no_prompt(rig, trouble, lev
 )
 def test_a_wrong_command_is_refused_with_the_next_step(spec, message):
     with pytest.raises(ValueError, match=message):
-        adapter_for(spec)
+        create_adapter(spec)
 
 
 def grants(folder, call, text=None, *, allows_commands=False):
-    return Permissions(AttemptRole.WORK, "make lint && make test", (folder,), allows_commands).grants(call, text)
+    return PermissionPolicy(AttemptRole.WORK, "make lint && make test", (folder,), allows_commands).is_allowed(
+        call, text
+    )
 
 
 def test_only_the_check_and_looking_need_no_question(tmp_path):
@@ -349,7 +351,7 @@ def test_only_the_check_and_looking_need_no_question(tmp_path):
         *("ls $(curl x)", "ls `curl x`", "cat ~/.ssh/id", "cat ../x", "cat .env", "cd; ls", "grep -f/etc/x", ""),
         *("git push", "git diff --output=x", "ls 'a;' ;curl 'x", "cat \0"),
     ]
-    call = Call("1", "execute")
+    call = AcpToolCall("1", "execute")
     assert [each for each in (*harmless, *others) if grants(tmp_path, call, each)] == harmless
     assert not grants(tmp_path, call) and grants(tmp_path, call, "curl x", allows_commands=True)
 
@@ -357,15 +359,17 @@ def test_only_the_check_and_looking_need_no_question(tmp_path):
 def test_only_files_of_the_workspace_need_no_question(tmp_path):
     (tmp_path / "link").symlink_to(tmp_path.parent)
     inside, others = [("a.py",), (f"{tmp_path}/b/c",)], [(), ("a", "../b"), ("link/x",), (".git/config",), ("a/.env",)]
-    assert [each for each in (*inside, *others) if grants(tmp_path, Call("1", "edit", paths=each))] == inside
-    assert not any(grants(tmp_path, Call("1", kind, paths=("a",)), allows_commands=True) for kind in ("fetch", "other"))
+    assert [each for each in (*inside, *others) if grants(tmp_path, AcpToolCall("1", "edit", paths=each))] == inside
+    assert not any(
+        grants(tmp_path, AcpToolCall("1", kind, paths=("a",)), allows_commands=True) for kind in ("fetch", "other")
+    )
 
 
 def test_usage_is_counted_once_and_a_partial_report_stays_unknown():
     def usage(report, *, reports_each_request):
-        meter = Meter(reports_each_request=reports_each_request)
+        meter = UsageMeter(reports_each_request=reports_each_request)
         for _ in range(2):
-            meter.update(schema.UsageUpdate(session_update="usage_update", used=110, size=1_000))
+            meter.record_update(schema.UsageUpdate(session_update="usage_update", used=110, size=1_000))
         meter.end_turn(report, used_tools=True)
         return meter.usage
 

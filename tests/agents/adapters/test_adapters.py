@@ -8,27 +8,37 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.agents.adapters.base import Access
-from cluster.agents.adapters.events import Message, ToolCall
-from cluster.agents.adapters.plain import Plain
-from cluster.agents.adapters.registry import AGENTS, NAMES, adapter_for, edits_outside_its_folder, installed
-from cluster.agents.adapters.structured import REPLY_CHARS_MAX, check_commands
+from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.events import MessageEvent, ToolCall
+from cluster.agents.adapters.plain import PlainCommandAdapter
+from cluster.agents.adapters.registry import (
+    ADAPTERS_BY_NAME,
+    KNOWN_AGENT_NAMES,
+    can_edit_outside_its_folder,
+    create_adapter,
+    list_installed_agents,
+)
+from cluster.agents.adapters.structured import REPLY_CHARS_MAX, prepare_check_commands
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause, AttemptRole, Usage
 from tests.helpers import recordings
 from tests.helpers.launching import job
 from tests.helpers.zones import local_zone
 
 NOW = 1_760_000_000_000
-GOOD, BAD, SILENT = Exit(Stop.EXITED, 0, 1), Exit(Stop.EXITED, 1, 1), Exit(Stop.SILENCE, 15, 1_200)
-each_agent = pytest.mark.parametrize("name", NAMES)
+GOOD, BAD, SILENT = (
+    CommandExit(CommandEndCause.EXITED, 0, 1),
+    CommandExit(CommandEndCause.EXITED, 1, 1),
+    CommandExit(CommandEndCause.SILENCE, 15, 1_200),
+)
+each_agent = pytest.mark.parametrize("name", KNOWN_AGENT_NAMES)
 
 
 @pytest.fixture
 def machine(tmp_path, monkeypatch):
     """Has all four agents, and a scratch home."""
-    for name in NAMES:
+    for name in KNOWN_AGENT_NAMES:
         (tmp_path / name).touch(0o755)
     for variable in ("CLAUDE_CONFIG_DIR", "CODEX_HOME", "GEMINI_CLI_HOME", "OPENCODE_CONFIG_CONTENT"):
         monkeypatch.delenv(variable, raising=False)
@@ -40,9 +50,9 @@ def machine(tmp_path, monkeypatch):
 
 
 def fed(name, lines):
-    reader = AGENTS[name](name).reader()
+    reader = ADAPTERS_BY_NAME[name](name).create_reader()
     for line in lines:
-        reader.read(line if isinstance(line, str) else json.dumps(line), NOW)
+        reader.parse_line(line if isinstance(line, str) else json.dumps(line), NOW)
     return reader
 
 
@@ -74,21 +84,21 @@ def answers_of_claude(case):
 def test_a_wrong_agent_is_refused_with_the_next_step(machine, spec, message):
     (machine / "gemini").unlink()
     with pytest.raises(ValueError, match=message):
-        adapter_for(spec)
+        create_adapter(spec)
 
 
 @each_agent
 @pytest.mark.parametrize("role", AttemptRole)
 def test_no_agent_gets_a_blanket_permission(machine, name, role):
-    started = adapter_for(f"{name} --model 'a b'").invocation(
-        job(role=role, check="make test"), machine, "", Access(ShellAccess.CHECK, machine)
+    started = create_adapter(f"{name} --model 'a b'").build_invocation(
+        job(role=role, check="make test"), machine, "", AgentAccess(ShellAccess.CHECK, machine)
     )
     assert started.words[0] == str(machine / name) and "a b" in started.words and started.reads_stdin
     assert not [
         word for word in started.words[1:] if word in ("yolo", "--auto") or "danger" in word or "bypass" in word
     ]
     assert started.writable[0].is_dir() and all(path.is_relative_to(machine) for path in started.writable)
-    assert installed() == list(NAMES)
+    assert list_installed_agents() == list(KNOWN_AGENT_NAMES)
 
 
 @pytest.mark.parametrize(
@@ -103,8 +113,16 @@ def test_no_agent_gets_a_blanket_permission(machine, name, role):
     ],
 )
 def test_flags_of_the_user_win(machine, spec, ours):
-    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
-    assert ours not in adapter_for(spec).invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
+    assert (
+        ours
+        in create_adapter(spec.split()[0])
+        .build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+        .words
+    )
+    assert (
+        ours
+        not in create_adapter(spec).build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine)).words
+    )
 
 
 @pytest.mark.parametrize(
@@ -129,47 +147,55 @@ def test_flags_of_the_user_win(machine, spec, ours):
     ],
 )
 def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell):
-    assert adapter_for(spec).shell(ShellAccess.CHECK if check else ShellAccess.NONE) is shell
+    assert create_adapter(spec).resolve_shell_access(ShellAccess.CHECK if check else ShellAccess.NONE) is shell
 
 
 @each_agent
 def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
-    adapter = fed(name, recorded(name, "work")).resuming()
-    words = adapter.invocation(job(), machine, "", Access(ShellAccess.CHECK, machine)).words
+    adapter = fed(name, recorded(name, "work")).create_resuming_adapter()
+    words = adapter.build_invocation(job(), machine, "", AgentAccess(ShellAccess.CHECK, machine)).words
     assert words[words.index(adapter.sessions.word) + 1] == adapter.resumed.id
     assert adapter.resumed.usage.output_tokens == 30
-    assert fed(name, [{adapter.sessions.key: "--yolo"}]).resuming() is None
+    assert fed(name, [{adapter.sessions.key: "--yolo"}]).create_resuming_adapter() is None
 
 
 def test_each_part_of_a_simple_check_is_permitted(tmp_path):
     parts = ["make lint", "./t.sh -j=2", "tail -n 5"]
-    assert check_commands("make lint && ./t.sh -j=2 | tail -n 5; make lint", tmp_path) == (parts, None)
+    assert prepare_check_commands("make lint && ./t.sh -j=2 | tail -n 5; make lint", tmp_path) == (parts, None)
 
 
 @pytest.mark.parametrize("check", ["A=1 make", "cd a && make", "make > x", "pytest -k 'a; b'", "a $(b)", "a\nb", "a &"])
 def test_any_other_check_goes_into_a_script(tmp_path, check):
-    commands, note = check_commands(check, tmp_path)
+    commands, note = prepare_check_commands(check, tmp_path)
     assert commands == [f"sh {tmp_path}/check.sh"] and commands[0] in note
     assert (tmp_path / "check.sh").read_text() == f"{check}\n"
 
 
 def test_codex_is_told_that_tests_may_lack_the_network(machine):
     def note(spec):
-        return adapter_for(spec).invocation(job(check="make"), machine, "", Access(ShellAccess.CHECK, machine)).note
+        return (
+            create_adapter(spec)
+            .build_invocation(job(check="make"), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+            .note
+        )
 
     assert "local ports" in note("codex") and note("codex -c sandbox_workspace_write.network_access=true") is None
 
 
 def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
-    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "", Access(ShellAccess.CHECK, machine)).words
+    words = (
+        create_adapter("gemini")
+        .build_invocation(job(check="a && b"), machine, "", AgentAccess(ShellAccess.CHECK, machine))
+        .words
+    )
     ours, theirs = (Path(words[number + 1]) for number, word in enumerate(words) if word == "--policy")
     assert tomllib.loads(ours.read_text())["rule"][0]["commandPrefix"] == ["a", "b"]
     assert theirs == machine / ".gemini" / "policies"
 
 
 def test_agents_that_cannot_work_outside_their_folder_are_known():
-    confined = [name for name in (*NAMES, "cursor", "other") if not edits_outside_its_folder(name)]
+    confined = [name for name in (*KNOWN_AGENT_NAMES, "cursor", "other") if not can_edit_outside_its_folder(name)]
     assert confined == ["codex", "gemini", "cursor"]
 
 
@@ -180,21 +206,23 @@ def test_agents_that_cannot_work_outside_their_folder_are_known():
 @pytest.mark.parametrize("case", recordings.CASES)
 def test_recorded_runs_are_understood(name, case):
     ended, began_ms, ended_ms, output = recordings.read(name, case)
-    reader = (Plain(["sh", "-c", name]) if case.startswith("plain") else AGENTS[name](name)).reader()
+    reader = (
+        PlainCommandAdapter(["sh", "-c", name]) if case.startswith("plain") else ADAPTERS_BY_NAME[name](name)
+    ).create_reader()
     with local_zone("UTC"):
         for line in output.splitlines():
-            reader.read(line, ended_ms)
-        run = reader.conclude(ended, output, ended_ms)
+            reader.parse_line(line, ended_ms)
+        run = reader.build_result(ended, output, ended_ms)
     recordings.check(name, case, run, reader.usage, began_ms, ended_ms)
 
 
 @each_agent
 def test_messages_and_tool_calls_are_typed_events(name):
     reader = fed(name, [])
-    events = [event for line in recorded(name, "work") for event in reader.read(line, NOW)]
+    events = [event for line in recorded(name, "work") for event in reader.parse_line(line, NOW)]
     first, second = (event.subject for event in events if isinstance(event, ToolCall))
     assert "note.txt" in first and "sh check.sh" in second
-    assert {event.text for event in events if isinstance(event, Message)} == {recordings.REPLIES["work"]}
+    assert {event.text for event in events if isinstance(event, MessageEvent)} == {recordings.REPLIES["work"]}
 
 
 @each_agent
@@ -209,21 +237,21 @@ def test_unknown_events_and_broken_json_are_ignored(name):
         '{"a": ' + "9" * 9_000 + "}",
     ]
     reader = fed(name, [each for line in recorded(name, "review") for each in (line, *noise)])
-    recordings.check(name, "review", reader.conclude(GOOD, "", NOW), reader.usage, NOW, NOW)
+    recordings.check(name, "review", reader.build_result(GOOD, "", NOW), reader.usage, NOW, NOW)
 
 
 @each_agent
 def test_a_run_without_any_event_is_an_error(name):
-    run = fed(name, ['{"type": "new"}', "APPROVE"]).conclude(GOOD, "APPROVE\n", NOW)
+    run = fed(name, ['{"type": "new"}', "APPROVE"]).build_result(GOOD, "APPROVE\n", NOW)
     assert "exit code 0 without an event" in run.error and run.error.endswith("It printed: APPROVE")
     assert (run.reply, run.unavailable, run.structured) == ("", None, False)
 
 
 def test_an_agent_that_crashes_is_quoted():
     lines = ["an old warning", {"type": "system", "subtype": "init"}, "FATAL ERROR: out of memory"]
-    run = fed("claude", lines).conclude(BAD, "", NOW)
+    run = fed("claude", lines).build_result(BAD, "", NOW)
     assert run.error == "Claude Code ended with exit code 1: FATAL ERROR: out of memory"
-    assert fed("claude", lines).conclude(GOOD, "", NOW).error is None
+    assert fed("claude", lines).build_result(GOOD, "", NOW).error is None
 
 
 def places(value, path=()):
@@ -249,42 +277,42 @@ def test_no_value_in_an_event_is_fatal(name):
             for odd in (None, -1, 10**30, float("nan"), "\ud800", [{}], {"a": []}):
                 reader = fed(name, [replaced(record, path, odd)])
                 assert all(each is None or each >= 0 for each in (reader.usage.input_tokens, reader.usage.cost_micros))
-                run = reader.conclude(GOOD, "", NOW)
+                run = reader.build_result(GOOD, "", NOW)
                 (run.error or "").encode()
 
 
 @pytest.mark.extended
 @given(st.text())
 def test_no_line_is_fatal(line):
-    for name in NAMES:
-        assert fed(name, [line]).conclude(BAD, line, NOW).error
+    for name in KNOWN_AGENT_NAMES:
+        assert fed(name, [line]).build_result(BAD, line, NOW).error
 
 
 @each_agent
 def test_what_came_before_a_tool_call_is_no_final_message(name):
     calls = [line for line in recorded(name, "work") if "check.sh" in line]
-    assert fed(name, [*recorded(name, "review"), *calls]).conclude(BAD, "", NOW).reply == ""
+    assert fed(name, [*recorded(name, "review"), *calls]).build_result(BAD, "", NOW).reply == ""
 
 
 @each_agent
 def test_the_output_of_a_tool_is_no_error(name):
     lines = [line.replace("check.sh", "Invalid API key · status 429 rate limit") for line in recorded(name, "work")]
-    assert fed(name, lines).conclude(BAD, "\n".join(lines), NOW).unavailable is None
+    assert fed(name, lines).build_result(BAD, "\n".join(lines), NOW).unavailable is None
 
 
 @each_agent
 def test_an_agent_that_goes_silent_while_it_waits_for_a_limit_is_unavailable(name):
     reader = fed(name, [])
     for line in recorded(name, "recovered"):
-        if any(getattr(event, "retrying", False) for event in reader.read(line, NOW)):
+        if any(getattr(event, "retrying", False) for event in reader.parse_line(line, NOW)):
             break
-    assert not reader.is_hopeless(NOW)
-    assert reader.conclude(SILENT, "", NOW).unavailable.cause is AttemptCause.LIMIT
+    assert not reader.should_stop(NOW)
+    assert reader.build_result(SILENT, "", NOW).unavailable.cause is AttemptCause.LIMIT
 
 
 @each_agent
 def test_an_error_from_which_the_agent_has_recovered_does_not_count(name):
-    assert fed(name, recorded(name, "recovered")).conclude(SILENT, "", NOW).unavailable is None
+    assert fed(name, recorded(name, "recovered")).build_result(SILENT, "", NOW).unavailable is None
 
 
 def retry(kind, status, delay_ms=500):
@@ -293,11 +321,11 @@ def retry(kind, status, delay_ms=500):
 
 def test_claude_is_stopped_only_when_waiting_is_pointless():
     refused, answer = retry("authentication_failed", 401), answers_of_claude("question")[0]
-    assert fed("claude", [refused] * 3).is_hopeless(NOW)
-    assert not fed("claude", [refused, refused, answer, refused]).is_hopeless(NOW), "it has renewed its token"
-    assert not fed("claude", [retry("server_error", 529)] * 9).is_hopeless(NOW)
+    assert fed("claude", [refused] * 3).should_stop(NOW)
+    assert not fed("claude", [refused, refused, answer, refused]).should_stop(NOW), "it has renewed its token"
+    assert not fed("claude", [retry("server_error", 529)] * 9).should_stop(NOW)
     far = fed("claude", [retry("rate_limit", 429, 600_000)])
-    assert far.is_hopeless(NOW) and far.conclude(BAD, "", NOW).unavailable.until_ms == NOW + 600_000
+    assert far.should_stop(NOW) and far.build_result(BAD, "", NOW).unavailable.until_ms == NOW + 600_000
 
 
 @pytest.mark.parametrize(
@@ -311,24 +339,26 @@ def test_claude_is_stopped_only_when_waiting_is_pointless():
     ],
 )
 def test_only_errors_that_would_hit_any_task_make_an_agent_unavailable(message, cause):
-    run = fed("codex", [{"type": "turn.failed", "error": {"message": message}}]).conclude(BAD, "", NOW)
+    run = fed("codex", [{"type": "turn.failed", "error": {"message": message}}]).build_result(BAD, "", NOW)
     assert run.error == message and (run.unavailable and run.unavailable.cause) == cause
 
 
 def test_the_exact_reset_time_wins_over_the_rounded_one():
     lines = recorded("claude", "usage-limit")
     (exact,) = (json.loads(line)["rate_limit_info"]["resetsAt"] for line in lines if "rate_limit_event" in line)
-    assert fed("claude", lines).conclude(BAD, "", NOW).unavailable.until_ms == exact * 1_000
+    assert fed("claude", lines).build_result(BAD, "", NOW).unavailable.until_ms == exact * 1_000
 
 
 def test_a_limit_beyond_which_the_user_pays_is_no_error():
     limit = {"status": "rejected", "resetsAt": NOW // 1_000 + 600, "isUsingOverage": True}
     lines = [*recorded("claude", "question"), {"type": "rate_limit_event", "rate_limit_info": limit}]
-    assert fed("claude", lines).conclude(GOOD, "", NOW).unavailable is None
+    assert fed("claude", lines).build_result(GOOD, "", NOW).unavailable is None
 
 
 def test_a_limit_that_the_user_has_set_is_an_error_of_the_attempt():
-    run = fed("claude", [{"type": "result", "is_error": True, "subtype": "error_max_turns"}]).conclude(GOOD, "", NOW)
+    run = fed("claude", [{"type": "result", "is_error": True, "subtype": "error_max_turns"}]).build_result(
+        GOOD, "", NOW
+    )
     assert (run.error, run.unavailable) == ("error_max_turns", None)
 
 
@@ -341,7 +371,7 @@ def test_usage_is_known_before_the_end_and_counted_once():
 def test_fragments_make_one_message_of_bounded_size():
     def fragments(*texts):
         said = ({"type": "message", "role": "assistant", "content": each, "delta": True} for each in texts)
-        return fed("gemini", said).conclude(GOOD, "", NOW).reply
+        return fed("gemini", said).build_result(GOOD, "", NOW).reply
 
     assert fragments("APP", "ROVE") == "APPROVE"
     assert fragments(*["x" * REPLY_CHARS_MAX] * 3, "y") == "x" * (REPLY_CHARS_MAX - 1) + "y"

@@ -4,11 +4,11 @@ from datetime import datetime
 
 import pytest
 
-from cluster.agents.adapters.base import Access
-from cluster.agents.adapters.plain import Plain
-from cluster.agents.adapters.resets import reset_time
+from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.plain import PlainCommandAdapter
+from cluster.agents.adapters.resets import parse_reset_time
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause
 from tests.helpers.launching import job
 from tests.helpers.zones import local_zone
@@ -23,13 +23,18 @@ NOW = ms("2026-10-21T12:00+00:00")
 
 
 def unavailable(output):
-    return Plain(["sh"]).reader().conclude(Exit(Stop.EXITED, 1, 1), output, NOW).unavailable
+    return (
+        PlainCommandAdapter(["sh"])
+        .create_reader()
+        .build_result(CommandExit(CommandEndCause.EXITED, 1, 1), output, NOW)
+        .unavailable
+    )
 
 
 @pytest.mark.parametrize(("words", "hint"), [(["no-such"], "install it"), (["make test"], "leave out the quotes")])
 def test_a_missing_program_is_told_with_the_next_step(words, hint):
     with pytest.raises(ValueError, match=f"there is no program {words[0]}; {hint}"):
-        Plain(words)
+        PlainCommandAdapter(words)
 
 
 @pytest.mark.parametrize(
@@ -43,14 +48,17 @@ def test_a_missing_program_is_told_with_the_next_step(words, hint):
     ],
 )
 def test_it_is_known_which_commands_answer_in_words(words, conversational):
-    assert Plain(words).conversational is conversational
+    assert PlainCommandAdapter(words).is_conversational is conversational
 
 
 def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_path, monkeypatch):
     monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
-    adapter, access = Plain(["sh", "-c", "make && codex exec -"]), Access(ShellAccess.TOOLS, tmp_path)
-    assert adapter.invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
-    assert Plain(["sh", "-c", "make"]).invocation(job(), tmp_path, "", access).writable == ()
+    adapter, access = (
+        PlainCommandAdapter(["sh", "-c", "make && codex exec -"]),
+        AgentAccess(ShellAccess.TOOLS, tmp_path),
+    )
+    assert adapter.build_invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
+    assert PlainCommandAdapter(["sh", "-c", "make"]).build_invocation(job(), tmp_path, "", access).writable == ()
 
 
 @pytest.mark.parametrize(
@@ -151,4 +159,4 @@ def test_the_reset_time_may_be_on_the_next_line():
 )
 def test_reset_times_are_read_in_their_usual_forms(message, moment):
     with local_zone("Europe/Berlin"):
-        assert reset_time(message, NOW) == (moment and ms(moment))
+        assert parse_reset_time(message, NOW) == (moment and ms(moment))

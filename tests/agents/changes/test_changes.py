@@ -6,15 +6,15 @@ import subprocess
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.actions.verdicts import Comment
-from cluster.agents.changes.comments import placed, quoted
-from cluster.agents.changes.comparison import NothingToShow, TaskWork, Work, earlier_reviews
-from cluster.agents.changes.edits import sources
-from cluster.agents.changes.files import Fold, changed_files
-from cluster.agents.changes.isolated import isolated
-from cluster.agents.changes.patch import for_pipe, patch, summary
-from cluster.agents.changes.reply import Reply
-from cluster.agents.changes.rows import sections, sides
+from cluster.agents.actions.verdicts import RawLineComment
+from cluster.agents.changes.comments import add_code_quotes, place_past_comments
+from cluster.agents.changes.comparison import NoWorkToShow, ShownWorkKind, TaskCommitReader, list_earlier_reviews
+from cluster.agents.changes.edits import load_file_diffs
+from cluster.agents.changes.files import FoldReason, read_changed_files
+from cluster.agents.changes.isolated import open_isolated_repository
+from cluster.agents.changes.patch import format_diffstat, format_patch_for_pipe, read_exact_patch
+from cluster.agents.changes.reply import EditorReview
+from cluster.agents.changes.rows import build_diff_sections, build_diff_sides
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from swoosh.state import Attempt, BoardTask, LineComment, PastVerdict, TaskRules
@@ -56,7 +56,7 @@ class Project(Repository):
         return commit
 
     async def shown(self, task, **which):
-        return await Shown.of(TaskWork(self.home, RULES, "parser", task), **which)
+        return await Shown.of(TaskCommitReader(self.home, RULES, "parser", task), **which)
 
 
 class Shown:
@@ -65,19 +65,19 @@ class Shown:
     @classmethod
     async def of(cls, work, **which):
         self = cls()
-        self.comparison = await work.compare(**which)
-        with isolated(work.home, self.comparison.commit) as git:
-            files = await changed_files(git, self.comparison)
-            self.files, self.patch = {each.name: each for each in files}, await patch(git, self.comparison)
-            self.comments = await placed(git, work, self.comparison, files)
+        self.comparison = await work.build_comparison(**which)
+        with open_isolated_repository(work.home, self.comparison.commit) as git:
+            files = await read_changed_files(git, self.comparison)
+            self.files, self.patch = {each.name: each for each in files}, await read_exact_patch(git, self.comparison)
+            self.comments = await place_past_comments(git, work, self.comparison, files)
             self.lines = {
                 source.name: [
                     f"{'+' if row.new else '-'}{row.text}"
-                    for section in sections(*sides(source.old, source.new), source.edits)
+                    for section in build_diff_sections(*build_diff_sides(source.old, source.new), source.edits)
                     for row in section.rows
                     if not (row.old and row.new)
                 ]
-                for source in await sources(git, [each for each in files if each.has_lines])
+                for source in await load_file_diffs(git, [each for each in files if each.has_lines])
             }
         return self
 
@@ -101,7 +101,7 @@ async def test_a_merged_task_shows_what_its_merge_brought(project):
     project.commit({"a.txt": changed(at20="twenty"), "b.txt": "both\n"})
     project.git("merge", "--quiet", "--no-edit", commit)
     shown = await project.shown(submitted(commit, state="MERGED", merged=project.git("rev-parse", "HEAD")))
-    assert (shown.comparison.work, shown.lines) == (Work.MERGED, {"a.txt": ["-line 5", "+five"]})
+    assert (shown.comparison.work, shown.lines) == (ShownWorkKind.MERGED, {"a.txt": ["-line 5", "+five"]})
 
 
 async def test_work_that_was_fast_forwarded_is_shown_from_the_base_of_its_attempt(project):
@@ -116,14 +116,18 @@ async def test_work_that_was_fast_forwarded_is_shown_from_the_base_of_its_attemp
 
 async def test_without_a_submission_the_saved_work_is_shown_and_no_other_commit(project):
     task = BoardTask("Parser")
-    with pytest.raises(NothingToShow, match="no saved work yet"):
+    with pytest.raises(NoWorkToShow, match="no saved work yet"):
         await project.shown(task)
     saved = project.work({"b.txt": "half\n"}, branch="swoosh/kept/parser/1")
     shown = await project.shown(task)
-    assert (shown.comparison.work, shown.comparison.commit, list(shown.files)) == (Work.SAVED, saved, ["b.txt"])
+    assert (shown.comparison.work, shown.comparison.commit, list(shown.files)) == (
+        ShownWorkKind.SAVED,
+        saved,
+        ["b.txt"],
+    )
     private = project.work({"secret": "mine\n"}, branch="private")
     for which in ({"commit": private}, {"commit": "private"}, {"commit": "--output=x"}, {"since": private}):
-        with pytest.raises(NothingToShow):
+        with pytest.raises(NoWorkToShow):
             await project.shown(task, **which)
     with pytest.raises(RepositoryError, match="not in this repository"):
         await project.shown(submitted("private"))
@@ -180,21 +184,21 @@ async def test_each_kind_of_file_says_what_happened_to_it(tmp_path):
 
     shown = await project.shown(submitted(commit))
     assert {name: (each.status, each.counts, each.fold, *each.notes) for name, each in shown.files.items()} == {
-        "api.py": ("added", (1, 0), Fold.GENERATED, "2 bytes"),
-        "app.js": ("added", (1, 0), Fold.MINIFIED, "12.0 kB"),
+        "api.py": ("added", (1, 0), FoldReason.GENERATED, "2 bytes"),
+        "app.js": ("added", (1, 0), FoldReason.MINIFIED, "12.0 kB"),
         "empty": ("added", (0, 0), None, "Empty file"),
-        "film": ("modified", (2, 2), Fold.LFS, "5 bytes → 3.5 MB"),
+        "film": ("modified", (2, 2), FoldReason.LFS, "5 bytes → 3.5 MB"),
         "gone": ("deleted", (0, 1), None),
         "link": ("modified", (1, 1), None, "Was a file, is now a symbolic link"),
-        "logo.png": ("modified", None, Fold.BINARY, "2 bytes → 2.0 kB"),
+        "logo.png": ("modified", None, FoldReason.BINARY, "2 bytes → 2.0 kB"),
         "new.txt": ("renamed", (1, 1), None),
         "own.lock": ("added", (1, 0), None),
-        "rows": ("added", (10_001, 0), Fold.LARGE, "20.0 kB"),
+        "rows": ("added", (10_001, 0), FoldReason.LARGE, "20.0 kB"),
         "run": ("modified", (0, 0), None, "Now executable", "Same content"),
-        "uv.lock": ("added", (1, 0), Fold.LOCK_FILE, "2 bytes"),
+        "uv.lock": ("added", (1, 0), FoldReason.LOCK_FILE, "2 bytes"),
     }
     assert shown.lines["link"] == ["-text", "+../outside"] and shown.lines["logo.png"][0] == "-<NUL><U+0001>"
-    lines = [" ".join(line.split()) for line in summary(list(shown.files.values()), colour=False).splitlines()]
+    lines = [" ".join(line.split()) for line in format_diffstat(list(shown.files.values()), colour=False).splitlines()]
     assert {"old.txt => new.txt | 2 +-", "logo.png | Bin (2 bytes → 2.0 kB)"} < set(lines)
 
 
@@ -212,7 +216,7 @@ async def test_odd_names_and_content_are_spelled_out_and_the_patch_still_applies
     }
     project.git("apply", "--index", data=shown.patch.encode(errors="surrogateescape"))
     assert project.git("write-tree") == project.git("rev-parse", f"{commit}^{{tree}}")
-    assert for_pipe(shown.patch) == shown.patch.replace("\u202e", "<U+202E>")
+    assert format_patch_for_pipe(shown.patch) == shown.patch.replace("\u202e", "<U+202E>")
 
 
 async def test_since_a_review_leaves_out_what_others_have_merged(project):
@@ -227,9 +231,9 @@ async def test_since_a_review_leaves_out_what_others_have_merged(project):
 def test_the_usual_review_to_compare_with_is_the_users_latest():
     one, two, three, four = (digit * 40 for digit in "1234")
     task = submitted(four, rejection(one), rejection(two), rejection(three, by="bot"), rejection(four))
-    assert [each.commit for each in earlier_reviews(task, four, "me")] == [two, one, three]
-    assert [each.commit for each in earlier_reviews(task, four, None)] == [three, two, one]
-    assert [each.commit for each in earlier_reviews(task, two, "me")] == [one]
+    assert [each.commit for each in list_earlier_reviews(task, four, "me")] == [two, one, three]
+    assert [each.commit for each in list_earlier_reviews(task, four, None)] == [three, two, one]
+    assert [each.commit for each in list_earlier_reviews(task, two, "me")] == [one]
 
 
 @pytest.mark.parametrize("options", [(), ("--filter=blob:none",)], ids=["whole clone", "partial clone"])
@@ -239,7 +243,7 @@ async def test_work_from_another_machine_is_fetched_and_stays_for_the_next_revie
     home = Home(tmp_path / "clone", tmp_path / "clone" / ".git" / "swoosh", "origin")
 
     async def shown(task, **which):
-        return await Shown.of(TaskWork(home, RULES, "parser", task), **which)
+        return await Shown.of(TaskCommitReader(home, RULES, "parser", task), **which)
 
     first = project.work({"b.txt": "first\n"})
     assert (await shown(submitted(first))).lines == {"b.txt": ["-b", "+first"]}
@@ -277,7 +281,7 @@ async def test_a_comment_quotes_its_line_or_is_refused(project):
     task = submitted(project.work({"moved.txt": changed(at5="five\x1b\r"), "dir/c": "x" * 2_000}, gone=["a.txt"]))
 
     async def quotes(*comments):
-        return [each.quote for each in await quoted(project.home, RULES, "parser", task, comments)]
+        return [each.quote for each in await add_code_quotes(project.home, RULES, "parser", task, comments)]
 
     assert await quotes(
         LineComment("./moved.txt", 5, "new"),
@@ -293,8 +297,8 @@ async def test_a_comment_quotes_its_line_or_is_refused(project):
 
 def test_a_secret_in_a_quote_does_not_reach_the_board():
     key = "ghp_" + "aB3dE6gH9" * 4
-    comment = Comment("a.py", 1, "Remove it", f"{' ' * 970}token = '{key}'").for_board()
-    assert Comment("a.py", 1, "Too long", "x" * 2_000).for_board().quote == "x" * 1_000
+    comment = RawLineComment("a.py", 1, "Remove it", f"{' ' * 970}token = '{key}'").to_line_comment()
+    assert RawLineComment("a.py", 1, "Too long", "x" * 2_000).to_line_comment().quote == "x" * 1_000
     assert key[:12] not in comment.text + comment.quote and "Remove" in comment.text
 
 
@@ -308,7 +312,7 @@ def test_a_secret_in_a_quote_does_not_reach_the_board():
     ],
 )
 def test_a_quote_is_scrubbed_as_a_transcript_is(line, quote):
-    assert Comment(".env", 1, "Do not commit this", line).for_board().quote == quote
+    assert RawLineComment(".env", 1, "Do not commit this", line).to_line_comment().quote == quote
 
 
 async def test_a_reply_is_read_although_quoted_lines_were_deleted(project):
@@ -316,15 +320,15 @@ async def test_a_reply_is_read_although_quoted_lines_were_deleted(project):
         {"a.txt": changed(at5="five", at20=""), "c.txt": "same\n", "d.txt": "same\n", "e.lock": "e\n"}
     )
     files = list((await project.shown(submitted(commit))).files.values())
-    with isolated(project.home, commit) as git:
-        reply = await Reply.to(git, files)
-    assert reply.read(reply.blank) == ("", [])
+    with open_isolated_repository(project.home, commit) as git:
+        reply = await EditorReview.from_changed_files(git, files)
+    assert reply.parse_edited_text(reply.initial_text) == ("", [])
     below = {"- line 5": "Why?\n\n> you said so", "20 +": "Blank", "> e.lock": "Leave it"}
     lines = ["Not yet."]
-    for line in map(str.rstrip, reply.blank.split("\n")):
+    for line in map(str.rstrip, reply.initial_text.split("\n")):
         lines += [line] * ("line 6" not in line) + [text for end, text in below.items() if line.endswith(end)]
     lines.insert(lines.index("> d.txt") + 2, "Twice")
-    assert reply.read("\n".join(lines)) == (
+    assert reply.parse_edited_text("\n".join(lines)) == (
         "Not yet.",
         [
             LineComment("a.txt", 5, "Why?\n\n> you said so", "line 5", removed=True),

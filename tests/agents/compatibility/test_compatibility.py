@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.compatibility.board import CompatibleBoard
-from cluster.agents.plans.applying import add_items
+from cluster.agents.plans.applying import add_missing_plan_items
 from cluster.agents.plans.reading import read_plan
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.refusals import is_chart_too_old
@@ -71,10 +71,10 @@ def test_statechart_4_gets_a_plan_without_its_hints_and_names_a_task_with_too_ma
     async def run(team):
         file, many = tmp_path / "PLAN.md", [f"t{number}" for number in range(65)]
         file.write_text("".join(f"- [ ] Write {name} {{#{name} priority=0}}\n" for name in many))
-        assert "were left out" in (await add_items(team.operator, [read_plan(file, tmp_path)])).remarks[-1]
+        assert "were left out" in (await add_missing_plan_items(team.operator, [read_plan(file, tmp_path)])).remarks[-1]
         assert list((await team.operator.read()).tasks) == many
         file.write_text(f"- [ ] Last {{#last priority=0 after={','.join(many)}}}\n")
         with pytest.raises(PlanError, match="has 65 dependencies"):
-            await add_items(team.operator, [read_plan(file, tmp_path)])
+            await add_missing_plan_items(team.operator, [read_plan(file, tmp_path)])
 
     on_virtual_time(run, chart=4)

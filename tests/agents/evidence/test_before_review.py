@@ -10,7 +10,7 @@ from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
@@ -124,7 +124,7 @@ async def test_a_first_task_that_needs_no_change_is_reviewed_and_lets_the_plan_g
 async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(story, tmp_path):
     home, port, tried = await find_home(story.where), tmp_path / "port", tmp_path / "tried"
     rules = TaskRules(check=f"if [ -e {port} ]; then touch {tried}; exit 1; fi")
-    workspaces = Workspaces(home, SystemClock(), SandboxMode.OFF)
+    workspaces = WorkspaceFactory(home, SystemClock(), SandboxMode.OFF)
     async with CheckLock(home, SystemClock(), 60).shared() as was_alone:
         assert was_alone()
         port.touch()
@@ -140,7 +140,7 @@ async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(st
     home = await find_home(story.where)
     home.folder.mkdir(exist_ok=True)
     running.store_sandbox_mode(home, SandboxMode.PROTECT)
-    checker = GitEvidenceChecker(Workspaces(home, SystemClock(), SandboxMode.OFF), 60)
+    checker = GitEvidenceChecker(WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), 60)
     command = f"touch {story.where}/escaped; true"
     result = await checker.run(story.base, TaskRules("main"), command, alone=False, with_report=False)
     assert result.passed and not (story.where / "escaped").exists()

@@ -10,11 +10,15 @@ from cluster.agents.evidence.policy.conclusions import EvidenceMode, build_evide
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.evidence.policy.results import RunResult
-from cluster.agents.policy.ecosystems.dependencies import added_packages
-from cluster.agents.policy.ecosystems.settings import Inseparable, settings_in, with_old_settings
-from cluster.agents.policy.ecosystems.source_files import is_tool_output, without_compiled
+from cluster.agents.policy.ecosystems.dependencies import find_added_packages
+from cluster.agents.policy.ecosystems.settings import (
+    InseparableSettings,
+    extract_check_settings,
+    restore_old_check_settings,
+)
+from cluster.agents.policy.ecosystems.source_files import exclude_compiled_files, is_tool_output
 from cluster.agents.policy.submissions import findings
-from cluster.agents.policy.submissions.gate_rules import FileChange, Kind, scan
+from cluster.agents.policy.submissions.gate_rules import FileChange, TreeEntryKind, scan
 from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
 
 RULES = TaskRules(check="mypy app.py && sh ci/all.sh")
@@ -25,7 +29,7 @@ HANG = RunResult(RunOutcome.TIMED_OUT, starts=1)
 
 
 def edit(path, added="new", removed="old", **more):
-    return FileChange(path, Kind.FILE, lines=scan(added, removed), **more)
+    return FileChange(path, TreeEntryKind.FILE, lines=scan(added, removed), **more)
 
 
 CODE, TEST, NEW_TEST, SETTINGS = edit("app.py"), edit("test_app.py"), FileChange("test_new.py"), edit("pytest.ini")
@@ -150,7 +154,7 @@ async def test_a_slow_check_gets_no_extra_runs_and_that_is_shown(mode, runs, las
     checker = Checker(base=[replace(PASS, seconds=301)])
     evidence = await examined(checker, CODE, TEST, mode=EvidenceMode(mode))
     assert len(checker.calls) == sum(each.starts for each in evidence.runs) == runs
-    assert findings.run_sentences(evidence.runs)[-1].endswith(last)
+    assert findings.format_evidence_runs(evidence.runs)[-1].endswith(last)
 
 
 @pytest.mark.parametrize(
@@ -206,7 +210,7 @@ def test_some_findings_need_no_run(change, task, expected):
     ],
 )
 def test_an_upgrade_is_no_new_dependency(path, form, old, new):
-    assert added_packages(path, form % old, form % new) == ["b"]
+    assert find_added_packages(path, form % old, form % new) == ["b"]
 
 
 @pytest.mark.parametrize(
@@ -219,19 +223,23 @@ def test_an_upgrade_is_no_new_dependency(path, form, old, new):
 )
 def test_old_settings_are_combined_with_new_dependencies(path, form):
     before, after = form % ("strict", "a"), form % ("lax", "b")
-    combined = with_old_settings(path, before, after)
-    assert settings_in(path, combined) == settings_in(path, before) != settings_in(path, after)
-    assert added_packages(path, before, combined) == ["b"]
+    combined = restore_old_check_settings(path, before, after)
+    assert (
+        extract_check_settings(path, combined)
+        == extract_check_settings(path, before)
+        != extract_check_settings(path, after)
+    )
+    assert find_added_packages(path, before, combined) == ["b"]
 
 
 def test_a_hook_is_not_separated_from_a_new_fixture():
-    with pytest.raises(Inseparable):
-        with_old_settings("conftest.py", "", "def pytest_configure(): pass\n@pytest.fixture\ndef db(): pass\n")
+    with pytest.raises(InseparableSettings):
+        restore_old_check_settings("conftest.py", "", "def pytest_configure(): pass\n@pytest.fixture\ndef db(): pass\n")
 
 
 def test_what_a_build_has_made_is_no_lost_source():
     ignored = ["lib/a.js", "lib/esm/a.d.ts", "src/a.js", "build/b.py", ".venv/c.py", "src/build/b.py", "src/lib/d.js"]
-    assert without_compiled([each for each in ignored if not is_tool_output(each)], ["src/a.ts"]) == ignored[-2:]
+    assert exclude_compiled_files([each for each in ignored if not is_tool_output(each)], ["src/a.ts"]) == ignored[-2:]
 
 
 def test_the_agents_own_doubts_and_denied_commands_are_findings():
@@ -241,9 +249,9 @@ def test_the_agents_own_doubts_and_denied_commands_are_findings():
 
 
 def test_a_finding_fits_the_board_and_one_of_a_later_release_is_shown():
-    found = findings.finding(FindingKind.TESTS_LOST, (f"\x1b[2J{number}\n" + "x" * 900 for number in range(100)))
+    found = findings.build_finding(FindingKind.TESTS_LOST, (f"\x1b[2J{number}\n" + "x" * 900 for number in range(100)))
     assert (len(found.subjects), found.more) == (8, 92)
     assert all(each.isprintable() and len(each) <= 300 for each in found.subjects)
-    assert findings.sentence(found, 1).endswith(" and 99 more")
-    assert findings.sentence(Finding("slow_tests", ("a",))) == "slow tests: a"
-    assert all(findings.headline(Finding(kind)) != kind.replace("_", " ") for kind in FindingKind)
+    assert findings.format_finding(found, 1).endswith(" and 99 more")
+    assert findings.format_finding(Finding("slow_tests", ("a",))) == "slow tests: a"
+    assert all(findings.get_finding_headline(Finding(kind)) != kind.replace("_", " ") for kind in FindingKind)

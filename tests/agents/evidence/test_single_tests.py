@@ -7,8 +7,8 @@ import pytest
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import make_run_result
 from cluster.agents.evidence.reporting import BYTES_MAX, ReportCollector
-from cluster.agents.policy.ecosystems.model import Runner
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.ecosystems.model import KnownTestRunner
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 
 JUNIT = '<testsuite><testcase name="%s"/></testsuite>'
 TAP = "# Subtest: a\nok 1 - a\n# Subtest: b\nok 2 - b # SKIP\nnot ok 3 - c.test.js\n# duration_ms 3\n"
@@ -16,7 +16,7 @@ TAP = "# Subtest: a\nok 1 - a\n# Subtest: b\nok 2 - b # SKIP\nnot ok 3 - c.test.
 
 @pytest.fixture
 def reporting(tmp_path):
-    return ReportCollector(set(Runner), tmp_path / "top", tmp_path)
+    return ReportCollector(set(KnownTestRunner), tmp_path / "top", tmp_path)
 
 
 def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_workspace(reporting, tmp_path):
@@ -76,18 +76,18 @@ def test_a_test_is_not_lost_because_it_moves_or_its_name_varies(before, after, l
 @pytest.mark.parametrize(
     ("stop", "code", "output", "outcome"),
     [
-        (Stop.EXITED, 1, "AssertionError", "failed"),
-        (Stop.SIGNAL, 11, "", "failed"),
-        (Stop.EXITED, 1, "ModuleNotFoundError: No module named 'a'", "build_failed"),
-        (Stop.EXITED, 137, "Killed", "unknown"),
-        (Stop.TIMEOUT, 15, "", "timed_out"),
+        (CommandEndCause.EXITED, 1, "AssertionError", "failed"),
+        (CommandEndCause.SIGNAL, 11, "", "failed"),
+        (CommandEndCause.EXITED, 1, "ModuleNotFoundError: No module named 'a'", "build_failed"),
+        (CommandEndCause.EXITED, 137, "Killed", "unknown"),
+        (CommandEndCause.TIMEOUT, 15, "", "timed_out"),
     ],
 )
 def test_only_a_command_that_has_ended_by_itself_has_failed(stop, code, output, outcome):
-    assert make_run_result("make", Exit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
+    assert make_run_result("make", CommandExit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
 
 
 def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
     output = "ok\n" * 500 + "not ok 501 - sums\n  expected: 4\n" + "ok\n" * 500 + "# fail 1\n"
-    told = make_run_result("npm test", Exit(Stop.EXITED, 1, 1), NoReport.MISSING, output).output
+    told = make_run_result("npm test", CommandExit(CommandEndCause.EXITED, 1, 1), NoReport.MISSING, output).output
     assert "expected: 4" in told and told.endswith("# fail 1")

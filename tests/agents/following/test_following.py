@@ -5,13 +5,13 @@ import pytest
 from cluster.agents.following.prune import delete_old_history, find_old_history
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
-from cluster.agents.local.greeting import _with_merges, other_branch
-from cluster.agents.local.project import can_follow
-from cluster.agents.local.records import report_on
+from cluster.agents.local.greeting import _format_merge_instructions, format_other_branch_warning
+from cluster.agents.local.project import can_follow_new_base
+from cluster.agents.local.records import build_report_from_record
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.reports.report import RunRecord, report_lines
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.reports.report import RunRecord, format_run_report
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.rewriting import has_receipt, story
@@ -29,15 +29,15 @@ async def test_after_a_rewrite_nobody_is_told_to_merge_until_the_target_is_rebui
     async def advice():
         home, (board, queue) = await find_home(story.atlas.path), await story.board().read_with_queue()
         record = RunRecord(project="atlas", as_of_ms=0, rules=board.rules, tasks=board.tasks, queue=queue)
-        report = await report_on(home, record, 0, cluster_answers=False)
-        return "\n".join([*report_lines(report), *await _with_merges(home, board, queue)])
+        report = await build_report_from_record(home, record, 0, cluster_answers=False)
+        return "\n".join([*format_run_report(report), *await _format_merge_instructions(home, board, queue)])
 
     mistake = story.atlas.commit({"password": "text\n"})
     await story.merged(one={"shop": "text\n"})
     story.drop(mistake)
     assert ((await advice()).count("do not merge yet"), "git merge" in await advice()) == (2, False)
     await story.merge()
-    assert (await advice()).count(f"git merge {TARGET}") == 2
+    assert (await advice()).count(f"git merge {DEFAULT_TARGET_BRANCH}") == 2
 
 
 # --- taking work ------------------------------------------------------------------------------------------------------
@@ -47,17 +47,17 @@ async def test_a_squash_of_tasks_that_change_one_line_is_recognized_below_a_corr
     await story.merged(one={"shop": "vat = 16\n"}, two={"shop": "vat = 19\n"})
     story.squash()
     story.atlas.commit({"shop": "vat = 20\n"})
-    before = story.atlas.git("rev-parse", TARGET)
+    before = story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     assert await story.untaken() == [], "no merger has seen it yet"
     await story.merged(three={"three": "text"})
     assert (story.text("shop"), story.said, await story.untaken()) == ("vat = 20", [], ["three"])
-    story.atlas.git("merge-base", "--is-ancestor", before, TARGET)
+    story.atlas.git("merge-base", "--is-ancestor", before, DEFAULT_TARGET_BRANCH)
 
 
 @extended
 async def test_picked_work_that_the_user_reverts_stays_out(story):
     await story.merged(one={"one": "1"}, two={"two": "2"})
-    story.atlas.git("cherry-pick", f"{TARGET}^2")
+    story.atlas.git("cherry-pick", f"{DEFAULT_TARGET_BRANCH}^2")
     story.atlas.git("revert", "--no-edit", "HEAD")
     await story.merge()
     assert (story.files(), await story.untaken(), story.said) == ({"one"}, ["one"], [])
@@ -76,7 +76,7 @@ async def test_a_change_that_undoes_another_does_not_pass_for_taken(story):
 async def test_the_trailer_counts_even_if_the_work_was_edited(story):
     await story.merged(one={"shop": "19"})
     story.squash({"shop": "20"})
-    trailer = ChangeName.of("one", (await story.tasks())["one"].commit).trailer
+    trailer = SubmissionReference.from_commit("one", (await story.tasks())["one"].commit).trailer
     story.atlas.git("commit", "--amend", "-qm", f"Add the shop\n\n{trailer}")
     await story.merge()
     assert (story.text("shop"), story.said) == ("20", [])
@@ -111,7 +111,7 @@ def numbered(**edits):
 @extended
 async def test_work_that_builds_on_a_squashed_and_corrected_task_does_not_conflict(story):
     await story.merged(one={"shop": numbered()})
-    await story.work("two", {"shop": numbered(line20="two")}, after=TARGET)
+    await story.work("two", {"shop": numbered(line20="two")}, after=DEFAULT_TARGET_BRANCH)
     story.squash()
     story.atlas.commit({"shop": numbered(line2="mine")})
     await story.merge()
@@ -127,7 +127,11 @@ async def test_a_squash_into_a_file_that_the_user_has_changed_is_recognized(stor
     story.squash()
     story.atlas.commit({path: numbered(line2="mine", line20="corrected")})
     await story.merge()
-    assert (await story.needs(), await story.untaken(), story.atlas.git("diff", "main", TARGET)) == ({}, [], "")
+    assert (await story.needs(), await story.untaken(), story.atlas.git("diff", "main", DEFAULT_TARGET_BRANCH)) == (
+        {},
+        [],
+        "",
+    )
 
 
 @extended
@@ -150,16 +154,18 @@ async def test_a_dropped_commit_comes_back_with_neither_merged_nor_waiting_work(
     secret = story.atlas.commit({"secret": "key"})
     await story.merged(one={"one": "1"})
     first = (await story.tasks())["one"]
-    await story.work("two", {"two": "2"}, after=TARGET)
+    await story.work("two", {"two": "2"}, after=DEFAULT_TARGET_BRANCH)
     story.drop(secret)
     story.atlas.git("reflog", "expire", "--expire=now", "refs/heads/main")
     await story.merge()
     assert (story.files(), story.merges(), story.ever_had("secret")) == ({"one", "two"}, ["one", "two"], False)
     one, two = (await story.tasks()).values()
-    assert [one.merged, two.merged] == story.atlas.git("rev-parse", f"{TARGET}^", TARGET).split()
+    assert [one.merged, two.merged] == story.atlas.git(
+        "rev-parse", f"{DEFAULT_TARGET_BRANCH}^", DEFAULT_TARGET_BRANCH
+    ).split()
     assert (one.verdicts, one.first_merge, two.claims) == (first.verdicts, first.merged, 1)
     assert has_receipt(story, one.merged) and not story.ever_had("secret", "--branches")
-    assert story.atlas.git("log", "-1", "--format=%ae %s", f"{TARGET}^2") == "ada@swoosh.invalid two"
+    assert story.atlas.git("log", "-1", "--format=%ae %s", f"{DEFAULT_TARGET_BRANCH}^2") == "ada@swoosh.invalid two"
 
 
 @pytest.mark.parametrize(
@@ -174,7 +180,7 @@ async def test_a_dropped_commit_comes_back_with_neither_merged_nor_waiting_work(
 )
 async def test_taken_work_that_vanishes_is_a_need_with_a_command_for_each_answer(story, way, choice, state):
     await story.merged(one={"one": "1"})
-    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", TARGET)
+    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.merge()
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     await story.merge()
@@ -195,7 +201,7 @@ async def test_taken_work_stays_taken_through_rebases(story, way):
     story.atlas.commit({"first": "1"})
     second = story.atlas.commit({"second": "2"})
     await story.merged(one={"shop": "16\n"}, two={"shop": "19\n"})
-    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", TARGET)
+    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
     for commit in (second, f"{second}^"):
         await story.merge()
         story.drop(commit)
@@ -220,13 +226,13 @@ async def test_carried_work_is_checked_on_its_new_base(story):
 async def test_a_foreign_commit_is_carried_over_and_stays_foreign(story):
     secret = story.atlas.commit({"secret": "key"})
     await story.merged(one={"one": "1"})
-    story.atlas.git("switch", "--quiet", TARGET)
+    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     story.atlas.commit({"by-hand": "text"})
     story.atlas.git("switch", "--quiet", "main")
     story.drop(secret)
     await story.merge()
     assert story.files() == {"one", "by-hand"}
-    assert (await story.queue()).foreign == (story.atlas.git("rev-parse", TARGET),)
+    assert (await story.queue()).foreign == (story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH),)
 
 
 @extended
@@ -241,7 +247,7 @@ async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishe
     move = Branches.move
 
     async def dying(self, branch, commit, old):
-        if branch == TARGET:
+        if branch == DEFAULT_TARGET_BRANCH:
             raise Killed
         return await move(self, branch, commit, old)
 
@@ -258,13 +264,13 @@ async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
     home, board = await find_home(story.atlas.path), story.board()
     story.atlas.git("branch", "next")
     await story.merged(one={"one": "1"})
-    assert not await can_follow(home, board, "next")
+    assert not await can_follow_new_base(home, board, "next")
     story.squash()
     await story.merge()
     story.atlas.git("switch", "--quiet", "next")
     story.atlas.commit({"spec": "text"})
-    assert (await other_branch(home, TaskRules("main")))[0].endswith("swoosh up --base next")
-    assert await can_follow(home, board, "next")
+    assert (await format_other_branch_warning(home, TaskRules("main")))[0].endswith("swoosh up --base next")
+    assert await can_follow_new_base(home, board, "next")
     await board.configure(TaskRules("next"))
     await story.merge()
     assert (story.files(), await story.needs()) == ({"spec"}, {})
@@ -277,11 +283,11 @@ async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
 async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
     story.atlas.commit({"secret": "key", "more": "text"})
     await story.merged(one={"one": "1"})
-    story.atlas.git("update-ref", "refs/swoosh/saved/one/1", f"{TARGET}^2")
+    story.atlas.git("update-ref", "refs/swoosh/saved/one/1", f"{DEFAULT_TARGET_BRANCH}^2")
     story.purge("secret", refs)
     await story.merge()
     assert (story.files(), story.ever_had("secret", "--branches"), await story.needs()) == ({"more", "one"}, False, {})
-    assert (await story.tasks())["one"].merged == story.atlas.git("rev-parse", TARGET)
+    assert (await story.tasks())["one"].merged == story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     if refs != "--all":
         assert "refs/swoosh/saved/one/1" in story.said[-1] and has_receipt(story)
     home, board = await find_home(story.atlas.path), await story.board().read_with_queue()
@@ -312,4 +318,4 @@ async def test_work_that_a_purge_has_altered_loses_its_approval(story):
     assert (story.files(), story.ever_had("secret")) == ({"one", "two"}, False)
     story.atlas.git("commit", "--amend", "-qm", "Another first commit")
     await story.merge()
-    assert story.follows() and (has_receipt(story, f"{TARGET}^"), has_receipt(story)) == (False, True)
+    assert story.follows() and (has_receipt(story, f"{DEFAULT_TARGET_BRANCH}^"), has_receipt(story)) == (False, True)

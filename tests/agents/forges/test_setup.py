@@ -15,12 +15,12 @@ from cluster.agents.forges.tokens import HostChosenBy, NoToken, TokenFinder
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import AccessRefused
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.local.files import forge_file
-from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
-from cluster.cli.queries import projects_of
+from cluster.agents.local.files import forge_settings_path
+from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, set_up_forge_token
+from cluster.cli.queries import iter_project_rows
 from cluster.runtime import system
 from cluster.runtime.clock import SystemClock
-from cluster.worker.helper import ForgeAccess, Helper, Settings, _SharedStreamBoard
+from cluster.worker.helper import ForgeAccess, Helper, HelperSettings, _SharedStreamBoard
 from swoosh.state import Delivery, ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -40,7 +40,7 @@ def programs(monkeypatch, tmp_path):
     """A process that holds nothing yet, and a folder on its PATH whose `gh` and `glab` have no login."""
     for name in ForgeCredentials.__slots__:
         monkeypatch.setattr(CREDENTIALS, name, getattr(ForgeCredentials(), name))
-    monkeypatch.setattr(system, "forbid_dumps", lambda: None)
+    monkeypatch.setattr(system, "forbid_memory_dumps", lambda: None)
     for name in (*TOKEN_VARIABLES, "GH_HOST", "GITLAB_HOST", "GL_HOST", "GITLAB_URI", "GITEA_HOST", "FORGEJO_HOST"):
         monkeypatch.delenv(name, raising=False)
     for name in ("gh", "glab"):
@@ -185,16 +185,16 @@ async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypa
 async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_names(user):
     user.sh(f"git remote add origin https://team.ghe.com/team/atlas.git; echo {TOKEN} > ~/token")
     access, asked = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK)), client(Script())
-    helper = Helper(asked, projects_of, Settings(forge=access), CLOCK, print)
+    helper = Helper(asked, iter_project_rows, HelperSettings(forge=access), CLOCK, print)
     with pytest.raises(NoToken, match="only a project names"):
-        await helper._merge(_SharedStreamBoard(asked, "atlas", helper.clock, print), await user.home())
+        await helper._run_merger(_SharedStreamBoard(asked, "atlas", helper.clock, print), await user.home())
 
 
 async def test_the_released_option_serves_any_host_and_leaves_git_its_own_login(user):
     user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
     access = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK), None, GITEA)
-    helper = Helper(client(Script()), projects_of, Settings(forge=access), CLOCK, print)
-    connection = await helper._connect(GitRemote(user.top / ".git", "origin"), access)
+    helper = Helper(client(Script()), iter_project_rows, HelperSettings(forge=access), CLOCK, print)
+    connection = await helper._connect_to_forge(GitRemote(user.top / ".git", "origin"), access)
     assert (connection.address.url, connection.git_uses_token) == ("https://git.example/team/atlas", False)
 
 
@@ -279,20 +279,22 @@ def test_git_gives_the_token_to_its_host_alone_and_stores_it_nowhere(user):
 async def test_a_clone_remembers_its_token_file_for_this_forge_only(user):
     user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
     home = await user.home()
-    await ForgeUse(home, ForgeOptions(token_file=user.home_folder / "token"), CLOCK).follow(Delivery("gitea"))
-    assert TOKEN not in forge_file(home).read_text()
-    await (later := ForgeUse(home, ForgeOptions(), CLOCK)).resume()
+    await ForgeConnector(home, ForgeOptions(token_file=user.home_folder / "token"), CLOCK).connect_if_required(
+        Delivery("gitea")
+    )
+    assert TOKEN not in forge_settings_path(home).read_text()
+    await (later := ForgeConnector(home, ForgeOptions(), CLOCK)).reconnect_if_known()
     assert later.url == "https://git.example/team/atlas"
     user.sh("git remote set-url origin https://other.example/team/atlas.git")
-    await (moved := ForgeUse(home, ForgeOptions(), CLOCK)).resume()
+    await (moved := ForgeConnector(home, ForgeOptions(), CLOCK)).reconnect_if_known()
     assert "there is no token for other.example" in str(moved.why_not)
 
 
 async def test_without_the_forge_option_a_command_keeps_its_environment(user, monkeypatch):
     monkeypatch.setenv("GH_TOKEN", TOKEN)
     user.sh("git remote add origin https://github.com/team/atlas.git")
-    await use_in_command(await user.home(), CLOCK)
-    await ForgeUse(await user.home(), ForgeOptions(), CLOCK).follow(Delivery("github", reopens=True))
+    await set_up_forge_token(await user.home(), CLOCK)
+    await ForgeConnector(await user.home(), ForgeOptions(), CLOCK).connect_if_required(Delivery("github", reopens=True))
     assert inside(await user.open(), "printenv GH_TOKEN") == TOKEN
 
 
@@ -310,7 +312,7 @@ async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypa
         "echo machine packages.example > ~/.netrc"
     )
     options = ForgeOptions(token_file=user.home_folder / "token")
-    await ForgeUse(await user.home(), options, CLOCK).follow(Delivery("gitea"))
+    await ForgeConnector(await user.home(), options, CLOCK).connect_if_required(Delivery("gitea"))
     workspace = await user.open(mode)
     assert TOKEN not in inside(workspace, "env; cat .git/config")
     assert inside(workspace, "git remote get-url origin") == "https://git.example/team/atlas.git"

@@ -14,7 +14,13 @@ from cluster.agents.forges.policy.comments import (
     parse_marker,
 )
 from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.policy.inert_text import BREAK, block_quote, code_block, inert, inert_markdown
+from cluster.agents.policy.inert_text import (
+    ZERO_WIDTH_SPACE,
+    format_safe_block_quote,
+    format_safe_code_block,
+    sanitize_for_forge,
+    sanitize_forge_markdown,
+)
 
 ACTS = re.compile(
     r"\b(?:clos(?:e[sd]?|ing)|fix(?:e[sd]|ing)?|resolv(?:e[sd]?|ing)|implement(?:s|ed|ing)?|reopen(?:s|ed)?):?\s+"
@@ -22,7 +28,24 @@ ACTS = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 """What GitHub, GitLab or Gitea act on, by their manuals."""
-PIECES = ("Fixes", "close", "issue", ":", " ", "\n", "\r", "#1", "a/b", "https://x", "@", "ada", "/", "<!", "--", BREAK)
+PIECES = (
+    "Fixes",
+    "close",
+    "issue",
+    ":",
+    " ",
+    "\n",
+    "\r",
+    "#1",
+    "a/b",
+    "https://x",
+    "@",
+    "ada",
+    "/",
+    "<!",
+    "--",
+    ZERO_WIDTH_SPACE,
+)
 
 
 def comment(text):
@@ -39,37 +62,44 @@ def comment(text):
     ],
 )
 def test_what_a_forge_would_act_on_is_broken_and_reads_the_same(text):
-    assert inert(text) != text and inert(text).replace(BREAK, "") == text
+    assert sanitize_for_forge(text) != text and sanitize_for_forge(text).replace(ZERO_WIDTH_SPACE, "") == text
 
 
 @pytest.mark.parametrize(
     "text", ["Fix the parser", "see #12", "Fix the crash in #12", "ada@example.org", "a/b and Vec<T>", "prefix #1"]
 )
 def test_ordinary_text_stays_as_it_is(text):
-    assert inert(text) == text
+    assert sanitize_for_forge(text) == text
 
 
 @settings(max_examples=150)
 @given(st.lists(st.sampled_from(PIECES), max_size=12).map("".join))
 def test_nothing_is_left_to_act_on(text):
-    assert not ACTS.search(inert(text))
-    assert parse_marker(comment(inert(text))) is None and parse_command(comment(inert(text))) is None
+    assert not ACTS.search(sanitize_for_forge(text))
+    assert (
+        parse_marker(comment(sanitize_for_forge(text))) is None
+        and parse_command(comment(sanitize_for_forge(text))) is None
+    )
 
 
 def test_a_second_call_changes_nothing():
-    once = inert_markdown("Fixes #1 @ada <b>\n/close")
-    assert inert_markdown(once) == once
+    once = sanitize_forge_markdown("Fixes #1 @ada <b>\n/close")
+    assert sanitize_forge_markdown(once) == once
 
 
 def test_secrets_and_control_characters_are_taken_out():
     assert (
-        inert(f"\x1b[31mghp_{'a1B' * 12}\x1b[0m https://ada:hunter22@x") == "[REDACTED] https://ada:[REDACTED]@\u200bx"
+        sanitize_for_forge(f"\x1b[31mghp_{'a1B' * 12}\x1b[0m https://ada:hunter22@x")
+        == "[REDACTED] https://ada:[REDACTED]@\u200bx"
     )
 
 
 def test_a_quotation_and_a_block_of_code_cannot_be_left():
-    assert block_quote("```\n\n<details>![](x)") == f"> ```\n>\n> <{BREAK}details>!{BREAK}[](x)"
-    assert code_block("a\n````\nb\n") == "`````\na\n````\nb\n`````"
+    assert (
+        format_safe_block_quote("```\n\n<details>![](x)")
+        == f"> ```\n>\n> <{ZERO_WIDTH_SPACE}details>!{ZERO_WIDTH_SPACE}[](x)"
+    )
+    assert format_safe_code_block("a\n````\nb\n") == "`````\na\n````\nb\n`````"
 
 
 def test_only_a_marker_at_the_start_counts():

@@ -13,8 +13,8 @@ from cluster.agents.git.branches import Branches, task_branch_patterns
 from cluster.agents.git.command import GitError, author_variables, git
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import find_home
-from cluster.agents.local.project import address_of
-from cluster.agents.workspace.resume import Earlier, choose_earlier
+from cluster.agents.local.project import read_repository_address
+from cluster.agents.workspace.resume import EarlierWork, choose_earlier_work
 from tests.helpers.gits import Repository
 
 
@@ -37,9 +37,9 @@ class Story:
             self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **author_variables("ada")
         )
 
-    async def earlier(self) -> Earlier | None:
+    async def earlier(self) -> EarlierWork | None:
         tips = await self.branches.tips(*task_branch_patterns("parser"))
-        return await choose_earlier(self.branches, "parser", tips, self.base)
+        return await choose_earlier_work(self.branches, "parser", tips, self.base)
 
 
 @pytest.fixture(params=[False, True], ids=["here", "remote"])
@@ -57,14 +57,14 @@ async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
         "swoosh/tasks/parser": mine,
         beside: late,
     }
-    assert await story.earlier() == Earlier(mine, (beside,))
+    assert await story.earlier() == EarlierWork(mine, (beside,))
 
 
 async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.publish_task_work("parser", late)
     assert await branches.publish_task_work("parser", mine) == "swoosh/tasks/parser"
-    assert await story.earlier() == Earlier(mine, (f"swoosh/kept/parser/{late[:12]}",))
+    assert await story.earlier() == EarlierWork(mine, (f"swoosh/kept/parser/{late[:12]}",))
 
 
 async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
@@ -72,7 +72,7 @@ async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
     second = await story.work("second", after=first)
     await branches.publish_task_work("parser", first)
     await branches.publish_on_kept_branch("parser", second)
-    assert await story.earlier() == Earlier(second, ())
+    assert await story.earlier() == EarlierWork(second, ())
 
 
 async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story) -> None:
@@ -83,7 +83,7 @@ async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story
     beside = await branches.publish_task_work("parser", second)
     assert beside == f"swoosh/kept/parser/{second[:12]}"
     assert story.repository.git("rev-parse", "HEAD") == first
-    assert await story.earlier() == Earlier(second, ())
+    assert await story.earlier() == EarlierWork(second, ())
 
 
 async def test_a_branch_moves_whose_folder_was_deleted(tmp_path: Path) -> None:
@@ -126,7 +126,7 @@ async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
     await git(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
     home = await find_home(tmp_path / "clone")
     assert await Branches(home.git_folder, "origin").tip("main") == story.base
-    assert await address_of(home._replace(remote="origin")) == story.repository.path.as_uri()
+    assert await read_repository_address(home._replace(remote="origin")) == story.repository.path.as_uri()
 
 
 async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from cluster.agents.git.change_id import compute_change_id, compute_fingerprints
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
-from cluster.agents.policy.changelogs.entries import apply_entries
+from cluster.agents.policy.changelogs.entries import apply_changelog_entries
 from tests.helpers.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]
@@ -86,9 +86,9 @@ def test_any_entries_can_be_picked_or_reverted(newest_first):
     for chosen in (each for size in range(1, 6) for each in itertools.combinations(range(5), size)):
         picked, rest = versions[0], versions[-1]
         for number in chosen:
-            picked = apply_entries(versions[number], picked, versions[number + 1])
+            picked = apply_changelog_entries(versions[number], picked, versions[number + 1])
         for number in reversed(chosen):
-            rest = apply_entries(versions[number + 1], rest, versions[number])
+            rest = apply_changelog_entries(versions[number + 1], rest, versions[number])
         assert picked == changelog(chosen, newest_first)
         assert rest == changelog({*range(5)} - {*chosen}, newest_first)
 
@@ -104,4 +104,4 @@ def test_any_entries_can_be_picked_or_reverted(newest_first):
     ],
 )
 def test_entries_that_are_edited_moved_or_released(base, ours, theirs, expected):
-    assert apply_entries(base.encode(), ours.encode(), theirs.encode()) == expected
+    assert apply_changelog_entries(base.encode(), ours.encode(), theirs.encode()) == expected

@@ -11,10 +11,15 @@ from cluster.agents.git.remote import PushWithheld
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.sharing import share_branches
-from cluster.agents.policy.status.task_wording import cause
-from cluster.agents.policy.submissions.pushes import Failure, Scan, failure_in, remotes_words
-from cluster.agents.runner.pusher import Pusher
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.policy.status.task_wording import explain_task_wait
+from cluster.agents.policy.submissions.pushes import (
+    PushScanOptions,
+    RemoteFailureCause,
+    classify_remote_failure,
+    extract_remote_message,
+)
+from cluster.agents.runner.pusher import SubmissionPusher
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from tests.helpers.gits import Repository
@@ -51,8 +56,10 @@ class Shared(Story):
         script(self.remote / "hooks/pre-receive", f"read old new ref; if {when}; then echo '{words}' >&2; exit 1; fi")
 
     async def push(self, where=None):
-        workspaces = Workspaces(await find_home(where or self.where), SystemClock(), SandboxMode.OFF)
-        return await Pusher(self.board("alice"), GitRepository(workspaces), SystemClock(), self.say).catch_up()
+        workspaces = WorkspaceFactory(await find_home(where or self.where), SystemClock(), SandboxMode.OFF)
+        return await SubmissionPusher(
+            self.board("alice"), GitRepository(workspaces), SystemClock(), self.say
+        ).push_due_submissions()
 
 
 @pytest.fixture
@@ -84,19 +91,19 @@ async def test_the_scan_sees_all_that_would_be_sent(story, commits, message, fou
         story.atlas.commit(files)
     tip = story.atlas.git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message)
     with pytest.raises(PushWithheld, match=found) as raised:
-        await story.branches.move("work", tip, "", Scan([".github/"]))
+        await story.branches.move("work", tip, "", PushScanOptions([".github/"]))
     assert SECRET not in str(raised.value) and story.there("branch", "--format=%(refname:short)") == "main"
 
 
 async def test_other_protected_files_and_unprotected_workflows_are_pushed(story):
     tip = story.atlas.commit({WORKFLOW: "on: push", "LICENSE": "mine"})
-    assert await story.branches.move("work", tip, "", Scan(["LICENSE"]))
+    assert await story.branches.move("work", tip, "", PushScanOptions(["LICENSE"]))
 
 
 async def test_what_the_remote_has_already_is_no_finding(story):
-    files, scan = {"conf.py": SECRET, WORKFLOW: "on: push"}, Scan([".github/"])
+    files, scan = {"conf.py": SECRET, WORKFLOW: "on: push"}, PushScanOptions([".github/"])
     allowed = story.atlas.commit(files)
-    assert await story.branches.move("swoosh/tasks/a", allowed, "", Scan(cleared=[allowed]))
+    assert await story.branches.move("swoosh/tasks/a", allowed, "", PushScanOptions(cleared=[allowed]))
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     rebuilt = story.atlas.commit(files | {"conf.py": f"{SECRET}\nmore"})
     assert await Branches(story.where, "origin").move("swoosh/merged", rebuilt, "", scan)
@@ -118,7 +125,7 @@ async def test_a_secret_stays_on_its_machine_until_an_operator_decides(story, tm
     await story.add("parser", approvals=0)
     assert await story.run("alice", LEAK)
     task = await story.task("parser")
-    assert task.is_withheld and str(story.where) in cause("parser", await story.board().read())
+    assert task.is_withheld and str(story.where) in explain_task_wait("parser", await story.board().read())
     assert await story.push() and not story.has_published(SECRET)
     board = story.board()
     sure(
@@ -173,7 +180,7 @@ async def test_finished_work_waits_for_its_push_without_an_agent(story):
     story.declines("Not allowed to push to protected branch swoosh/tasks/parser")
     assert await story.run("alice", "echo 1 > parser.py")
     assert not await story.push()
-    assert "Not allowed to push to protected branch" in cause("parser", await story.board().read())
+    assert "Not allowed to push to protected branch" in explain_task_wait("parser", await story.board().read())
     story.declines("", when="false")
     assert await story.push() and await story.review("bob", "test -f parser.py")
     task = await story.task("parser")
@@ -228,29 +235,41 @@ RULES = "push declined due to repository rule violations"
 @pytest.mark.parametrize(
     ("said", "meaning"),
     [
-        (declined("- Push cannot contain secrets", RULES), Failure.CONTENT),
-        (declined("- File path is restricted", RULES), Failure.CONTENT),  # renovatebot/renovate#44819
-        (declined("error: GH001: Large files detected."), Failure.CONTENT),
-        (declined("GitLab: Commit message does not follow the pattern 'JIRA'"), Failure.CONTENT),
-        (declined("error: branch x is protected from changing file LICENSE"), Failure.CONTENT),
-        (declined("- Changes must be made through a pull request.", RULES), Failure.ACCESS),  # henne49/dbus-opendtu#235
-        (declined("error: GH006: Protected branch update failed\nremote: - Branches that are queued"), Failure.ACCESS),
-        (declined("- Commits must have verified signatures.", RULES), Failure.ACCESS),
-        (declined("", "refusing to allow a bot to create or update workflow `ci.yml`"), Failure.ACCESS),
-        (declined("GitLab: You are not allowed to push code to protected branches on this project."), Failure.ACCESS),
-        (declined("error: cannot lock ref 'refs/heads/x'", "failed to update ref"), Failure.AWAY),
-        ("git push: fatal: Authentication failed for 'https://x.example/'", Failure.ACCESS),
-        ("git push: fatal: unable to access 'https://denied.example/': Could not resolve host", Failure.AWAY),
+        (declined("- Push cannot contain secrets", RULES), RemoteFailureCause.CONTENT),
+        (declined("- File path is restricted", RULES), RemoteFailureCause.CONTENT),  # renovatebot/renovate#44819
+        (declined("error: GH001: Large files detected."), RemoteFailureCause.CONTENT),
+        (declined("GitLab: Commit message does not follow the pattern 'JIRA'"), RemoteFailureCause.CONTENT),
+        (declined("error: branch x is protected from changing file LICENSE"), RemoteFailureCause.CONTENT),
+        (
+            declined("- Changes must be made through a pull request.", RULES),
+            RemoteFailureCause.ACCESS,
+        ),  # henne49/dbus-opendtu#235
+        (
+            declined("error: GH006: Protected branch update failed\nremote: - Branches that are queued"),
+            RemoteFailureCause.ACCESS,
+        ),
+        (declined("- Commits must have verified signatures.", RULES), RemoteFailureCause.ACCESS),
+        (declined("", "refusing to allow a bot to create or update workflow `ci.yml`"), RemoteFailureCause.ACCESS),
+        (
+            declined("GitLab: You are not allowed to push code to protected branches on this project."),
+            RemoteFailureCause.ACCESS,
+        ),
+        (declined("error: cannot lock ref 'refs/heads/x'", "failed to update ref"), RemoteFailureCause.AWAY),
+        ("git push: fatal: Authentication failed for 'https://x.example/'", RemoteFailureCause.ACCESS),
+        (
+            "git push: fatal: unable to access 'https://denied.example/': Could not resolve host",
+            RemoteFailureCause.AWAY,
+        ),
     ],
 )
 def test_what_a_refusal_means(said, meaning):
-    assert failure_in(said) is meaning
+    assert classify_remote_failure(said) is meaning
 
 
 def test_the_remotes_words_come_without_giteas_empty_errors():
     said = declined("error: \nremote: error: branch x is protected from force push\nremote: error: ")
-    assert remotes_words(said) == "error: branch x is protected from force push\npre-receive hook declined"
+    assert extract_remote_message(said) == "error: branch x is protected from force push\npre-receive hook declined"
 
 
 def test_the_remotes_words_come_without_gits_and_without_secrets():
-    assert remotes_words(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"
+    assert extract_remote_message(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"

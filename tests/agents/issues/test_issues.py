@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from cluster.agents.forges.policy.polling import WRITES_AT_ONCE
 from cluster.agents.interfaces import RemoteUnavailable
-from cluster.agents.issues.policy.decision import BACKLOG, GONE
+from cluster.agents.issues.policy.decision import COMMENT_BACKLOG_MAX, ISSUE_GONE_REASON
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
-from cluster.agents.policy.inert_text import BREAK
+from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.http.whoosh import issues
 from swoosh import limits
 from tests.helpers.forge_servers.github import GitHubServer
@@ -47,8 +47,13 @@ def test_a_task_that_a_webhook_has_made_is_the_same_task(site):
     text = " Cafe\u0301\r\n\u202emaps "
     site.labelled(text=text)
     issue = {"number": 1, "title": "Mend the index", "body": text, "html_url": f"{site.forge.url}/issues/1"}
-    read = issues.read({"issue": issue})
-    task = {"id": read.task_id(site.solo.regions()), "title": read.title, "text": read.text, "source": read.address}
+    read = issues.parse_issue({"issue": issue})
+    task = {
+        "id": read.derive_task_id(site.solo.regions()),
+        "title": read.title,
+        "text": read.text,
+        "source": read.address,
+    }
     site.does("pam", "TASKS_ADDED", None, tasks=[task])
     site.start()
     site.wait(10)
@@ -158,7 +163,7 @@ def test_closing_drops_the_task_and_only_a_person_with_rights_brings_it_back(sit
 def test_a_deleted_issue_drops_its_task(followed):
     followed.forge.delete_issue(1)
     followed.wait(700)
-    assert (followed.task().state, followed.task().note, followed.said) == ("DROPPED", GONE, [])
+    assert (followed.task().state, followed.task().note, followed.said) == ("DROPPED", ISSUE_GONE_REASON, [])
 
 
 def test_what_a_person_decides_on_the_board_stands(followed):
@@ -314,7 +319,7 @@ def test_the_first_comment_with_rights_after_a_question_answers_it(followed):
     followed.forge.comment("grace", 1, "Written before the question was shown")
     followed.wait(15)
     (question,) = followed.comments("question")
-    assert f"> Which license, @{BREAK}grace?" in question and "Which license" in followed.status()
+    assert f"> Which license, @{ZERO_WIDTH_SPACE}grace?" in question and "Which license" in followed.status()
     assert followed.task().state == "STUCK"
     answer = f"> {question.splitlines()[0]}\nMIT"
     for by, text in (("eve", "GPL"), ("ada", answer), ("grace", "And add a notice")):
@@ -376,10 +381,14 @@ def test_the_newest_earlier_comments_are_passed_on_as_the_log_accepts_them(site)
     site.start()
     site.wait(15)
     *_, secret, long = messages(site)
-    assert (site.task().messages_sent, secret, len(long)) == (BACKLOG, "Use [REDACTED]", limits.TEXT_CHARS_MAX)
+    assert (site.task().messages_sent, secret, len(long)) == (
+        COMMENT_BACKLOG_MAX,
+        "Use [REDACTED]",
+        limits.TEXT_CHARS_MAX,
+    )
     site.forge.edit_issue("grace", 1, text="New")
     site.wait(15)
-    assert (site.task().text, site.task().messages_sent) == ("New", BACKLOG)
+    assert (site.task().text, site.task().messages_sent) == ("New", COMMENT_BACKLOG_MAX)
 
 
 def test_a_strangers_copy_of_the_marker_means_nothing(site):
@@ -413,7 +422,7 @@ def test_the_status_says_what_a_task_waits_for_and_what_a_person_can_do(followed
     pull = followed.deliver()
     assert "work of claude-1 waits to be merged" in shown() and "review the pull request" in followed.status()
     followed.does("pam", "TASK_DECLINED", number=pull, reason="Not so, @eve", events={"event-9": 1})
-    assert f"Not so, @{BREAK}eve" in shown() and "Pull request (closed)" in followed.status()
+    assert f"Not so, @{ZERO_WIDTH_SPACE}eve" in shown() and "Pull request (closed)" in followed.status()
     assert "`/swoosh retry`" in followed.status()
     followed.forge.comment("grace", 1, "/swoosh retry")
     assert "waits for an agent" in shown()
@@ -620,7 +629,7 @@ def test_whatever_happens_only_released_words_reach_the_board_once_and_all_comes
         for task in site.tasks.values():
             heard = messages(site) + [each.answer for each in task.answers or ()]
             assert task.text in released and len(set(heard)) == len(heard) and set(heard) <= set(written)
-            assert task.is_finished or (item.is_open and set(written[-BACKLOG:]) <= set(heard))
+            assert task.is_finished or (item.is_open and set(written[-COMMENT_BACKLOG_MAX:]) <= set(heard))
             assert len(site.comments("question")) <= task.claims
 
 

@@ -9,15 +9,15 @@ import pytest
 
 from cluster.agents.home import Home, Membership
 from cluster.agents.local import nodes, supervisor
-from cluster.agents.local.delivery import Deliverer
-from cluster.agents.local.files import listen_file
-from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
-from cluster.agents.local.moving import NewCluster, move
-from cluster.agents.local.sharing import endpoints_for_others
-from cluster.agents.local.teams import Agents
+from cluster.agents.local.delivery import DeliveryRunner
+from cluster.agents.local.files import listen_address_path
+from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
+from cluster.agents.local.moving import NewCluster, move_to_new_cluster
+from cluster.agents.local.sharing import list_external_endpoints
+from cluster.agents.local.teams import AgentOptions
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.runtime.clock import ManualClock, SystemClock
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Board, Key
 from swoosh.state import Delivery
 from tests.helpers.scripted_claude import script
@@ -29,7 +29,7 @@ def test_workers_and_reviewers_with_the_same_command_share_a_launcher(tmp_path, 
     script(tmp_path / "claude", "")
     monkeypatch.setenv("PATH", str(tmp_path))
     for reviewer, launchers in (("claude", 1), ("claude --model opus", 2)):
-        teams = Agents("claude", reviewer).teams(SimpleNamespace(folder=tmp_path), 1, SystemClock())
+        teams = AgentOptions("claude", reviewer).build_teams(SimpleNamespace(folder=tmp_path), 1, SystemClock())
         assert len({team.launcher for team in teams}) == launchers
 
 
@@ -39,14 +39,16 @@ def local_nodes(tmp_path, monkeypatch, program, said, **how):
     (tmp_path / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
     script(tmp_path / "python", program)
     monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
-    restarts = supervisor.Restarts(pause_seconds=0.01, **how)
+    restarts = supervisor.RestartPolicy(pause_seconds=0.01, **how)
     return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append, restarts=restarts)
 
 
 async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     room, started, said, looks = tmp_path / "room", tmp_path / "started", [], []
     monkeypatch.setattr(
-        supervisor, "shortage", lambda _: looks.append(1) or (None if room.exists() else "the disk is full")
+        supervisor,
+        "describe_disk_shortage",
+        lambda _: looks.append(1) or (None if room.exists() else "the disk is full"),
     )
     local = local_nodes(tmp_path, monkeypatch, f"test -e {room} || exit 74; touch {started}; exec sleep 600", said)
     running = asyncio.ensure_future(local.run())
@@ -54,7 +56,7 @@ async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     assert [each.kind for each in local.notices.values()] == ["machine"]
     room.touch()
     await until(lambda: started.exists() or running.done())
-    await end_all([running])
+    await cancel_and_wait([running])
     assert not local.notices
     assert started.exists() and said == ["node-1 has stopped, and starts again once there is room: the disk is full"]
 
@@ -77,7 +79,7 @@ async def test_a_node_that_ends_only_now_and_then_is_always_started_again(tmp_pa
     said = []
     running = asyncio.ensure_future(local_nodes(tmp_path, monkeypatch, "exit 1", said).run())
     await until(lambda: len(said) > supervisor.QUICK_ENDS_MAX or running.done())
-    await end_all([running])
+    await cancel_and_wait([running])
     assert running.cancelled()
 
 
@@ -86,9 +88,9 @@ async def test_a_node_that_the_user_kills_again_and_again_is_always_started_agai
     said = []
     running = asyncio.ensure_future(local_nodes(tmp_path, monkeypatch, program, said, expects_kills=True).run())
     await until(lambda: len(said) > supervisor.QUICK_ENDS_MAX or running.done())
-    await end_all([running])
+    await cancel_and_wait([running])
     assert running.cancelled() and set(said) == {"node-1 was killed, and starts again in 0.01 s."}
-    assert not supervisor.pid_file(tmp_path, "node-1").exists()
+    assert not supervisor.pid_file_path(tmp_path, "node-1").exists()
 
 
 def test_after_a_move_invitations_name_the_servers(tmp_path, monkeypatch):
@@ -96,9 +98,9 @@ def test_after_a_move_invitations_name_the_servers(tmp_path, monkeypatch):
     home, servers = Home(tmp_path, tmp_path / "swoosh"), ("http://node-1.example:8080",)
     home.join(Membership(("http://127.0.0.1:8101",), "atlas"), Key.generate())
     home.nodes_folder.mkdir()
-    listen_file(home).write_text("0.0.0.0")
-    move(home, tmp_path / "servers", lambda _: NewCluster("swoosh-servers", servers))
-    assert endpoints_for_others(home, home.membership().endpoints) == servers
+    listen_address_path(home).write_text("0.0.0.0")
+    move_to_new_cluster(home, tmp_path / "servers", lambda _: NewCluster("swoosh-servers", servers))
+    assert list_external_endpoints(home, home.membership().endpoints) == servers
 
 
 @pytest.mark.parametrize("runs_the_cluster", [True, False])
@@ -106,9 +108,9 @@ async def test_a_missing_token_is_a_notice_except_on_a_colleagues_machine(tmp_pa
     home, clock = Home(tmp_path, tmp_path, "origin"), ManualClock()
     if runs_the_cluster:
         home.nodes_folder.mkdir()
-    board, use = Board(sdk(World(), "op"), PROJECT), ForgeUse(home, ForgeOptions(), clock)
-    deliverer = Deliverer(board, GitMergeRepository(home, clock), use, clock, print)
+    board, use = Board(sdk(World(), "op"), PROJECT), ForgeConnector(home, ForgeOptions(), clock)
+    deliverer = DeliveryRunner(board, GitMergeRepository(home, clock), use, clock, print)
     running = asyncio.ensure_future(deliverer.run(Delivery("gitea"), compare_first=False))
     await deliverer.has_compared.wait()
-    await end_all([running])
+    await cancel_and_wait([running])
     assert [each.kind for each in deliverer.notices()] == ["issues"] * runs_the_cluster

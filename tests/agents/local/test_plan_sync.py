@@ -8,14 +8,14 @@ import pytest
 from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.home import find_home
-from cluster.agents.local.dry_run import dry_run
+from cluster.agents.local.dry_run import preview_plan_changes
 from cluster.agents.local.plan_checkout import PlanCheckout
-from cluster.agents.local.plan_sync import LOOK_SECONDS, RETRY_SECONDS, PlanSync
-from cluster.agents.policy.views.needs import Needs
-from cluster.agents.policy.views.source import Source
+from cluster.agents.local.plan_sync import POLL_INTERVAL_SECONDS, RETRY_DELAY_SECONDS, PlanSync
+from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.source import BoardViewSource
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Accepted, Board, Unavailable
-from swoosh.client.transport import SystemEntropy
+from swoosh.client.transport import SystemClientEntropy
 from tests.helpers.charts import released_chart
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
@@ -35,20 +35,20 @@ class Run:
         world.solo = Solo(chart) if chart else world.solo
         drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         world.busy = False
-        self.board, self.agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
+        self.board, self.agent = (Board(sdk(world, who, SystemClientEntropy()), PROJECT) for who in ("op", "alice"))
 
     async def start(self, base=None, path=None, **how):
         home = await find_home(self.repository.path)
         home.folder.mkdir(exist_ok=True)
-        self.plans = await PlanSync.read(await PlanCheckout.of(home), [path or self.file], base, self.clock)
+        self.plans = await PlanSync.read(await PlanCheckout.from_home(home), [path or self.file], base, self.clock)
         await self.plans.start(self.board, self.said.append, **how)
 
-    async def look(self, seconds=LOOK_SECONDS):
+    async def look(self, seconds=POLL_INTERVAL_SECONDS):
         """What is said after the files have been at rest for so long."""
         self.said.clear()
-        await self.plans.look(self.board, self.said.append)
+        await self.plans.sync_if_changed(self.board, self.said.append)
         self.clock.advance(seconds)
-        await self.plans.look(self.board, self.said.append)
+        await self.plans.sync_if_changed(self.board, self.said.append)
         return "\n".join(self.said)
 
     async def unfinished(self):
@@ -64,7 +64,7 @@ async def run(tmp_path):
 
 async def test_a_file_is_followed_once_it_is_at_rest_and_also_after_a_stop(run):
     run.file.write_text(SHORTER)
-    assert not await run.look(LOOK_SECONDS / 2) and await run.unfinished() == ALL
+    assert not await run.look(POLL_INTERVAL_SECONDS / 2) and await run.unfinished() == ALL
     assert await run.look() == "The board follows PLAN.md: dropped walrus."
     run.file.write_text(PLAN.replace("red", "blue"))
     await run.start()
@@ -89,8 +89,8 @@ async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, 
     if content is not None:
         run.file.write_text(content)
     assert why in await run.look()
-    assert not await run.look(RETRY_SECONDS) and (await run.board.read()).tasks == before
-    (need,) = Needs(Source(PROJECT, await run.board.snapshot(), 0, notices=run.plans.notices))
+    assert not await run.look(RETRY_DELAY_SECONDS) and (await run.board.read()).tasks == before
+    (need,) = BoardNeeds(BoardViewSource(PROJECT, await run.board.snapshot(), 0, notices=run.plans.notices))
     assert need.kind == "plan_file" and why in need.sentence
     run.file.write_text(SHORTER)
     assert "dropped walrus" in await run.look() and not run.plans.notices
@@ -261,7 +261,7 @@ async def test_a_dry_run_shows_the_plan_and_makes_nothing(tmp_path):
     repository = Repository(tmp_path / "atlas")
     repository.commit({"PLAN.md": "- [ ] Describe it {#docs after=parser}\n- [ ] Write it {#parser}\n"})
     before = set(tmp_path.rglob("*"))
-    assert await dry_run(repository.path, [repository.path / "PLAN.md"], None, ManualClock()) == [
+    assert await preview_plan_changes(repository.path, [repository.path / "PLAN.md"], None, ManualClock()) == [
         "PLAN.md was read as a checklist: 2 tasks, 1 of which can begin first.",
         "  docs: Describe it",
         "      after: parser",

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.agents.local.delivery import settle_rule
+from cluster.agents.local.delivery import apply_delivery_options
 from cluster.agents.local.forge_use import ForgeOptions
 from cluster.cli.up import up
 from swoosh.state import ForgeKind
@@ -21,7 +21,7 @@ async def stacks_after(team, *words):
         home=SimpleNamespace(remote="origin"),
         follow=AsyncMock(),
     )
-    await settle_rule(team.operator, use, print)
+    await apply_delivery_options(team.operator, use, print)
     return bool(team.world.regions.tasks.rules.delivery.stacks)
 
 

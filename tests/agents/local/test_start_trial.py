@@ -8,19 +8,19 @@ import pytest
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.local import trial
-from cluster.agents.local.trial import Trials
-from cluster.agents.local.unseen import UnseenFiles, start_folder
-from cluster.agents.policy.startup.start import BoardOptions, Rights, Start
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.local.trial import TrialRunner
+from cluster.agents.local.unseen import UncommittedFileFinder, resolve_start_folder
+from cluster.agents.policy.startup.start import BoardOptions, ProjectRights, StartupDecision
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, PlanOrigin, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.scripted_claude import script
 
 pytestmark = pytest.mark.system
 
-START = Start(Rights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
+START = StartupDecision(ProjectRights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
 RULES = TaskRules("main", "swoosh/merged")
 
 
@@ -34,8 +34,10 @@ def atlas(tmp_path, monkeypatch):
 
 
 async def start(atlas, confirm=None, say=print, seconds=60, **rules):
-    workspaces = Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF)
-    return await Trials(workspaces, seconds, say, confirm).try_rules(TaskRules("main", RULES.target, **rules), START)
+    workspaces = WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF)
+    return await TrialRunner(workspaces, seconds, say, confirm).try_rules(
+        TaskRules("main", RULES.target, **rules), START
+    )
 
 
 def merge_unchecked(atlas, files):
@@ -96,7 +98,7 @@ async def test_a_trial_shows_what_the_check_prints(atlas, tmp_path, monkeypatch)
         if text.endswith(": test 7 of 9"):
             (tmp_path / "shown").touch()
 
-    monkeypatch.setattr(trial, "PROGRESS_SECONDS", [0.05] * 2_000)
+    monkeypatch.setattr(trial, "PROGRESS_INTERVALS_SECONDS", [0.05] * 2_000)
     check = f"echo test 7 of 9; until test -e {tmp_path}/shown; do sleep 0.1; done"
     assert not (await start(atlas, say=say, check=check)).warnings
 
@@ -112,17 +114,19 @@ async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas
         (atlas.path / name).parent.mkdir(parents=True, exist_ok=True)
         (atlas.path / name).touch()
     text = "See `docs/the spec.md`, idea.local, env.local, specs/1/tasks.md and ../x. Write new.py, main.py and dist/."
-    board = Seen(RULES, {"one": BoardTask("Follow notes.md.", text=text, origin=PlanOrigin("specs/1/tasks.md"))})
+    board = BoardSnapshot(
+        RULES, {"one": BoardTask("Follow notes.md.", text=text, origin=PlanOrigin("specs/1/tasks.md"))}
+    )
     home, said = await find_home(atlas.path), []
-    assert start_folder(home, atlas.path) == Path()
-    unseen = UnseenFiles(home, start_folder(home, atlas.path / "api"), said.append)
-    await unseen.look(board)
-    await unseen.look(Seen(RULES, {}))
+    assert resolve_start_folder(home, atlas.path) == Path()
+    unseen = UncommittedFileFinder(home, resolve_start_folder(home, atlas.path / "api"), said.append)
+    await unseen.check_new_tasks(board)
+    await unseen.check_new_tasks(BoardSnapshot(RULES, {}))
     [notice] = unseen.notices()
     assert said == [f"Warning: {notice.text}"] and f": {', '.join(missed)}. Commit" in notice.text
     atlas.git("add", "-f", *missed)
     atlas.git("commit", "-m", "Add the specs")
-    await unseen.look(board)
+    await unseen.check_new_tasks(board)
     assert not unseen.notices()
 
 

@@ -5,8 +5,8 @@ import pytest
 from cluster.agents.checks.result import CheckStatus
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import SandboxMode, SetupFailed
-from cluster.agents.local.trial_run import Progress, trial_run
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.local.trial_run import TrialProgress, run_trial
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
@@ -23,9 +23,11 @@ def atlas(tmp_path, monkeypatch):
 
 async def trial(atlas, **rules):
     root = atlas.path.parent / "spaces"
-    workspaces = Workspaces(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
+    workspaces = WorkspaceFactory(await find_home(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
     try:
-        return await trial_run(workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60, Progress())
+        return await run_trial(
+            workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60, TrialProgress()
+        )
     finally:
         assert not list(root.rglob("lock")), "no workspace is left"
 

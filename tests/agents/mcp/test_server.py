@@ -13,10 +13,10 @@ import pytest
 from mcp import Client
 from mcp.types import TextContent
 
-from cluster.agents.mcp.http import over_http
-from cluster.agents.mcp.server import server
-from cluster.agents.mcp.session import LazySession, joined
-from cluster.agents.mcp.tools import Tools
+from cluster.agents.mcp.http import serve_over_http
+from cluster.agents.mcp.server import build_mcp_server
+from cluster.agents.mcp.session import LazySession, join_project
+from cluster.agents.mcp.tools import McpTools
 from cluster.runtime.clock import SystemClock
 from tests.helpers.gits import Repository
 
@@ -33,8 +33,8 @@ async def said(client: Client, tool: str, **words: object) -> tuple[bool, str]:
 
 @asynccontextmanager
 async def connected(where: Path) -> AsyncIterator[Client]:
-    session = LazySession(lambda: joined(where, "ada", SystemClock()))
-    async with session, Client(server(Tools(session.get))) as client:
+    session = LazySession(lambda: join_project(where, "ada", SystemClock()))
+    async with session, Client(build_mcp_server(McpTools(session.get_session))) as client:
         yield client
 
 
@@ -64,7 +64,7 @@ async def test_without_repository_or_cluster_the_answer_says_what_to_do(tmp_path
 @pytest.fixture
 async def address(tmp_path: Path) -> AsyncIterator[str]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        serving = asyncio.ensure_future(over_http(tmp_path, listener, SystemClock()))
+        serving = asyncio.ensure_future(serve_over_http(tmp_path, listener, SystemClock()))
         yield f"http://127.0.0.1:{listener.getsockname()[1]}"
         serving.cancel()
         await asyncio.wait([serving])

@@ -17,12 +17,12 @@ from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import find_home
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
-from cluster.agents.mcp.session import LEASE_SECONDS, Session
-from cluster.agents.mcp.tools import NotDone, Tools
+from cluster.agents.mcp.session import LEASE_SECONDS, McpAgentSession
+from cluster.agents.mcp.tools import McpTools, ToolRefusal
 from cluster.agents.runner import connection
-from cluster.agents.runner.attempt import ClaimLost, NotAccepted
-from cluster.agents.runner.connection import Connection
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted
+from cluster.agents.runner.connection import AgentConnection
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
@@ -45,20 +45,20 @@ class Team:
         self.world = World()
         self.world.busy = False
         steer.drive(self.world.solo, lambda regions: bool(regions.boot.phase == "LICENSED"))
-        self.sessions: dict[str, Session] = {}
+        self.sessions: dict[str, McpAgentSession] = {}
 
-    async def tools(self, signer: str) -> Tools:
+    async def tools(self, signer: str) -> McpTools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
-        repository = GitRepository(Workspaces(await find_home(self.repository.path), clock, SandboxMode.OFF))
+        repository = GitRepository(WorkspaceFactory(await find_home(self.repository.path), clock, SandboxMode.OFF))
         examiner = Examiner(GitEvidenceChecker(repository._workspaces, 60), EvidenceMode.OFF)
-        connection = Connection(client, PROJECT, clock, LEASE_SECONDS)
-        session = Session(AgentIdentity(signer, signer), connection, repository, examiner)
+        connection = AgentConnection(client, PROJECT, clock, LEASE_SECONDS)
+        session = McpAgentSession(AgentIdentity(signer, signer), connection, repository, examiner)
         self.sessions[signer] = session
 
-        async def get() -> Session:
+        async def get() -> McpAgentSession:
             return session
 
-        return Tools(get)
+        return McpTools(get)
 
     @property
     def board(self) -> Board:
@@ -99,9 +99,9 @@ async def test_a_task_goes_from_one_agent_to_another_and_is_accepted(team: Team)
         "Recorded. parser is OPEN now."
     )
     told = await bob.claim("parser")
-    with pytest.raises(NotDone, match="nothing was changed since it was rejected"):
+    with pytest.raises(ToolRefusal, match="nothing was changed since it was rejected"):
         await bob.done("It is fine")
-    with pytest.raises(NotDone, match="nothing was changed since it was rejected"):
+    with pytest.raises(ToolRefusal, match="nothing was changed since it was rejected"):
         await bob.done("It is fine", commit=commit)
     assert "- eval is no parser" in told
     assert (folder_in(told) / "parser.py").exists(), "bob goes on from what alice did"
@@ -109,11 +109,11 @@ async def test_a_task_goes_from_one_agent_to_another_and_is_accepted(team: Team)
 
 async def test_what_cannot_be_done_says_what_to_do(team: Team) -> None:
     alice, bob = await team.tools("alice"), await team.tools("bob")
-    with pytest.raises(NotDone, match="no task is open now"):
+    with pytest.raises(ToolRefusal, match="no task is open now"):
         await alice.claim()
-    with pytest.raises(NotDone, match="you have no task; `claim` gives you one"):
+    with pytest.raises(ToolRefusal, match="you have no task; `claim` gives you one"):
         await alice.done("all")
-    with pytest.raises(NotDone, match="there is no task lexer; `tasks` lists them"):
+    with pytest.raises(ToolRefusal, match="there is no task lexer; `tasks` lists them"):
         await alice.tasks("lexer")
     await alice.add_task("parser", "Write the parser")
     await alice.add_task("docs", "Describe it", after=["parser"])
@@ -122,13 +122,13 @@ async def test_what_cannot_be_done_says_what_to_do(team: Team) -> None:
     await alice.claim()
     with pytest.raises(ClaimLost, match="task parser is CLAIMED by alice; choose an open one"):
         await bob.claim("parser")
-    with pytest.raises(NotDone, match=r"(?s)nothing was changed.*If you worked elsewhere, commit there"):
+    with pytest.raises(ToolRefusal, match=r"(?s)nothing was changed.*If you worked elsewhere, commit there"):
         await alice.done("all")
-    with pytest.raises(NotDone, match=r"parser is still yours: .* no commit nothing"):
+    with pytest.raises(ToolRefusal, match=r"parser is still yours: .* no commit nothing"):
         await alice.done("all", commit="nothing")
     await alice.add_task("tests", "Test it")
     await alice.claim("tests")
-    with pytest.raises(NotDone, match="you have parser, tests; say which `task`"):
+    with pytest.raises(ToolRefusal, match="you have parser, tests; say which `task`"):
         await alice.progress("half done")
 
 
@@ -139,7 +139,7 @@ async def test_conflicts_are_solved_in_the_files_without_git(team: Team) -> None
     await alice.give_back("no time")
     team.repository.commit({"readme": "theirs\n"})
     folder = folder_in(await alice.claim())
-    with pytest.raises(NotDone, match=r"(?s)parser is still yours.*readme"):
+    with pytest.raises(ToolRefusal, match=r"(?s)parser is still yours.*readme"):
         await alice.done("Written")
     (folder / "readme").write_text("both\n")
     assert "reviews it" in await alice.done("Written")
@@ -164,7 +164,7 @@ async def test_a_commit_goes_through_the_gate_too(team: Team) -> None:
     (team.repository.path / "settings").symlink_to("/etc")
     commit = team.repository.commit({})
     team.repository.git("reset", "--quiet", "--hard", "HEAD~")
-    with pytest.raises(NotDone, match=r"(?s)parser is still yours.*settings"):
+    with pytest.raises(ToolRefusal, match=r"(?s)parser is still yours.*settings"):
         await alice.done("done", commit=commit)
 
 
@@ -244,7 +244,7 @@ async def test_after_a_crash_an_agent_has_its_task_and_its_work_again(team: Team
     await killed.add_task("parser", "Write the parser")
     (folder_in(await killed.claim()) / "parser.py").write_text("half\n")
     again = await team.tools("alice")
-    await team.sessions["alice"].resume()
+    await team.sessions["alice"].resume_claimed_tasks()
     assert (folder_in(await again.claim()) / "parser.py").read_text() == "half\n"
     assert "reviews it" in await again.done("Written")
 
@@ -253,7 +253,7 @@ async def test_an_agent_that_deletes_its_folder_can_begin_again(team: Team) -> N
     alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     shutil.rmtree(folder_in(await alice.claim()))
-    with pytest.raises(NotDone, match="parser is still yours"):
+    with pytest.raises(ToolRefusal, match="parser is still yours"):
         await alice.done("Written")
     await alice.give_back("my folder is gone")
     assert (folder_in(await alice.claim()) / "readme").exists()
@@ -270,11 +270,11 @@ async def test_a_lost_task_can_be_claimed_again_and_handed_in(team: Team, monkey
     with pytest.raises(ClaimLost, match="task parser is CLAIMED by bob"):
         await alice.give_back("no time")
     assert team.repository.git("branch", "--list", "swoosh/tasks/*") == "", "that branch is bob's"
-    staying = asyncio.ensure_future(team.sessions["alice"].keep_claims())
+    staying = asyncio.ensure_future(team.sessions["alice"].renew_claims_forever())
     while not team.sessions["alice"].lost:
         await asyncio.sleep(0.01)
     staying.cancel()
-    with pytest.raises(NotDone, match="is not yours any more"):
+    with pytest.raises(ToolRefusal, match="is not yours any more"):
         await alice.done("Written")
     await bob.give_back("no time")
     (folder_in(await alice.claim()) / "parser.py").write_text("newest\n")
@@ -291,7 +291,7 @@ async def test_a_message_comes_with_the_next_answer_and_before_the_work_goes_in(
     assert told.count("> Use TOML") == 1 and (await alice.progress("half")).endswith("the task parser:\n> Be quick")
     assert "> " not in await alice.tasks() and (await team.board.read()).tasks["parser"].messages_read == 2
     await team.board.message("parser", "Add a test")
-    with pytest.raises(NotDone, match=r"(?s)still yours.*`done` again.*> Add a test"):
+    with pytest.raises(ToolRefusal, match=r"(?s)still yours.*`done` again.*> Add a test"):
         await alice.done("Written")
     assert "reviews it" in await alice.done("Written")
 
@@ -302,7 +302,7 @@ async def test_a_stop_is_explained_and_the_next_agent_has_the_work(team: Team) -
     (folder_in(await alice.claim()) / "parser.py").write_text("half\n")
     await team.board.stop("parser", "wrong way")
     assert "Stop working on parser, since a person has stopped it: wrong way" in await alice.tasks()
-    with pytest.raises(NotDone, match=r"parser waits for a person.*wrong way"):
+    with pytest.raises(ToolRefusal, match=r"parser waits for a person.*wrong way"):
         await bob.claim("parser")
     await team.board.reopen("parser", "go left")
     assert (folder_in(await bob.claim()) / "parser.py").read_text() == "half\n"
@@ -316,7 +316,7 @@ async def test_a_pause_and_a_spent_budget_are_explained(team: Team) -> None:
     await alice.claim()
     await team.board.pause(now=True)
     assert "Stop working on parser, since the agents are paused" in await alice.progress("half")
-    with pytest.raises(NotDone, match="`swoosh resume` lets them go on"):
+    with pytest.raises(ToolRefusal, match="`swoosh resume` lets them go on"):
         await bob.claim()
     await team.board.resume()
     await team.board.set_budgets(day=Budget(100))
@@ -334,7 +334,7 @@ async def test_a_hold_of_the_project_takes_no_task_away(team: Team, monkeypatch:
     inputs = {"rationale": "a key", "findings": [finding]} if hold == "POLICY_BREACHED" else {"reason": "lunch"}
     assert isinstance(team.world.solo.propose(hold, inputs, project=PROJECT), Accepted)
     sent = len(team.world.sent)
-    staying = asyncio.ensure_future(team.sessions["alice"].keep_claims())
+    staying = asyncio.ensure_future(team.sessions["alice"].renew_claims_forever())
     while team.sessions["alice"].held and len(team.world.sent) < sent + 3:
         await asyncio.sleep(0.01)
     staying.cancel()
@@ -362,9 +362,9 @@ async def test_an_agent_that_was_started_for_a_task_claims_and_reviews_no_other(
     alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     monkeypatch.setenv("SWOOSH_TASK_ID", "lexer")
-    with pytest.raises(NotDone, match=r"you were started for lexer; do that in .* Claim nothing else"):
+    with pytest.raises(ToolRefusal, match=r"you were started for lexer; do that in .* Claim nothing else"):
         await alice.claim()
-    with pytest.raises(NotDone, match="Review nothing else"):
+    with pytest.raises(ToolRefusal, match="Review nothing else"):
         await alice.review("parser", "7" * 40, approve=True)
 
 
@@ -412,11 +412,11 @@ async def test_a_session_neither_takes_a_goal_nor_judges_its_plan(team: Team) ->
     alice = await team.tools("alice")
     await team.board.add([{"id": "shop", "title": "Build a shop", "goal": True}])
     assert "shop" not in await alice.tasks()
-    with pytest.raises(NotDone, match="no task is open"):
+    with pytest.raises(ToolRefusal, match="no task is open"):
         await alice.claim()
-    with pytest.raises(NotDone, match="shop is a goal"):
+    with pytest.raises(ToolRefusal, match="shop is a goal"):
         await alice.claim("shop")
-    with pytest.raises(NotDone, match="`swoosh plan shop`"):
+    with pytest.raises(ToolRefusal, match="`swoosh plan shop`"):
         await alice.review("shop", "plan:1", approve=False, reason="No")
 
 
@@ -431,10 +431,10 @@ async def test_a_removed_task_is_counted_and_its_outcome_is_told(team: Team) -> 
 
 async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Team) -> None:
     plain = await team.tools("alice")
-    labelled = Tools((await team.tools("bob"))._session, ["ui"])
+    labelled = McpTools((await team.tools("bob"))._session, ["ui"])
     tasks = [{"id": "a"}, {"id": "b", "priority": 1}, {"id": "c", "priority": 0, "labels": ["ui"]}]
     await team.board.add([{"title": "Do it", **each} for each in tasks])
-    with pytest.raises(NotDone, match="c is for agents with the label ui"):
+    with pytest.raises(ToolRefusal, match="c is for agents with the label ui"):
         await plain.claim("c")
     assert (await plain.claim()).startswith("b is yours")
     assert (await labelled.claim()).startswith("c is yours")
@@ -442,5 +442,5 @@ async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Te
 
 async def test_a_task_beyond_the_limit_is_refused_with_what_to_do_instead(team: Team) -> None:
     await team.board.limit_follow_ups(0)
-    with pytest.raises(NotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work"):
+    with pytest.raises(StepNotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work"):
         await (await team.tools("alice")).add_task("more", "Do more")

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from cluster.agents.mcp.http import over_http
+from cluster.agents.mcp.http import serve_over_http
 from cluster.runtime.clock import SystemClock
 
 pytestmark = pytest.mark.skipif(os.geteuid() or not shutil.which("curl"), reason="needs curl, and root to be nobody")
@@ -17,7 +17,7 @@ NOBODY = 65534
 @pytest.mark.parametrize("admitted", [False, True])
 async def test_another_user_is_refused_whatever_address_they_claim(tmp_path, admitted):
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        serving = asyncio.ensure_future(over_http(tmp_path, listener, SystemClock(), other_users=admitted))
+        serving = asyncio.ensure_future(serve_over_http(tmp_path, listener, SystemClock(), other_users=admitted))
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/mcp"
         words = ("curl", "-q", "-s", "--noproxy", "*", "-H", "X-Forwarded-For: 127.0.0.2", url)
         curl = await asyncio.create_subprocess_exec(*words, stdout=asyncio.subprocess.PIPE, user=NOBODY, cwd="/")

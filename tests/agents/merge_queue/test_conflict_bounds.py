@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.git.branches import task_branch
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import WaitCause
 from tests.helpers.merging import sure
@@ -25,7 +25,7 @@ def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_
         await team.begin("stubborn", "a", "b", "c", tries=2)
         team.helper(has_token=False)
         for failures, other in enumerate("abc"):
-            await hand_in(team, other, team.branches.get(TARGET, team.branches["main"]))
+            await hand_in(team, other, team.branches.get(DEFAULT_TARGET_BRANCH, team.branches["main"]))
             await hand_in(team, "stubborn", team.branches["main"])
             assert team.task("stubborn").failures == failures
         assert team.task("stubborn").state == "STUCK"

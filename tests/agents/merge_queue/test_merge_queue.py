@@ -13,7 +13,7 @@ from cluster.agents.merge_queue.broken_target import REPAIR_RETRY_SECONDS
 from cluster.agents.merger import Merger
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.store import RECEIPTS_REF
 from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.worker.helper import _SharedStreamBoard
@@ -40,10 +40,10 @@ async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(
     await story.merge()
     assert story.merges() == ["docs", "parser"]
     task = (await story.tasks())["parser"]
-    assert (task.state, task.merged) == ("MERGED", story.atlas.git("rev-parse", TARGET))
-    assert story.atlas.git("rev-parse", f"{TARGET}^2") == commit
+    assert (task.state, task.merged) == ("MERGED", story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH))
+    assert story.atlas.git("rev-parse", f"{DEFAULT_TARGET_BRANCH}^2") == commit
     assert story.atlas.git("branch", "--list", "swoosh/tasks/*") == "", "their work is in the target"
-    assert story.atlas.git("log", "-1", "--format=%an %cn%n%B", f"{TARGET}~1").splitlines()[:-1] == [
+    assert story.atlas.git("log", "-1", "--format=%an %cn%n%B", f"{DEFAULT_TARGET_BRANCH}~1").splitlines()[:-1] == [
         "swoosh swoosh",
         "Merge task docs: Describe it Approved-by: the king",
         "",
@@ -63,7 +63,9 @@ async def test_a_merge_closes_the_issue_that_the_task_came_from(story: Story) ->
     for name in sources:
         await story.work(name, {name: "done"})
     await story.merge()
-    closes = story.atlas.git("log", "--first-parent", "--format=%(trailers:key=Closes,valueonly)", f"main..{TARGET}")
+    closes = story.atlas.git(
+        "log", "--first-parent", "--format=%(trailers:key=Closes,valueonly)", f"main..{DEFAULT_TARGET_BRANCH}"
+    )
     assert closes.split() == ["org/sub/atlas#3", "org/atlas#12"]
 
 
@@ -90,7 +92,7 @@ async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_
     await merger.catch_up()
     await merger.catch_up()
     assert story.said == ["nothing is merged now, because " + paused]
-    assert story.atlas.git("branch", "--list", TARGET) == "" and not (tmp_path / "checked").exists()
+    assert story.atlas.git("branch", "--list", DEFAULT_TARGET_BRANCH) == "" and not (tmp_path / "checked").exists()
     solo.propose("CONTROL_RESUMED", {"reason": "after lunch"})
     await merger.catch_up()
     assert await story.states() == {"parser": "MERGED"}
@@ -99,13 +101,14 @@ async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_
 async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
     await story.rules()
     await story.merge()
-    story.atlas.git("switch", "--quiet", TARGET)
+    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
     await story.work("parser", {"parser": "parse"})
     merger = await story.merger()
     await merger.catch_up()
     await merger.catch_up()
     assert [
-        f"{TARGET} is checked out in {story.atlas.path}; switch to another branch there" in each for each in story.said
+        f"{DEFAULT_TARGET_BRANCH} is checked out in {story.atlas.path}; switch to another branch there" in each
+        for each in story.said
     ] == [True]
     task = (await story.tasks())["parser"]
     assert (task.state, task.delay) == ("ACCEPTED", story.said[0])
@@ -155,12 +158,12 @@ async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: Sto
     assert await story.states() == {"first": "MERGED", "second": "OPEN"}
     task = (await story.tasks())["second"]
     assert task.reasons == (
-        f"the work conflicts with {TARGET} in readme, changed by first; "
+        f"the work conflicts with {DEFAULT_TARGET_BRANCH} in readme, changed by first; "
         "the next attempt begins with these conflicts marked, and must keep what both sides want",
     )
     assert (task.failures, task.wait.outcome) == (0, "conflict")
     assert story.atlas.git("rev-parse", "swoosh/tasks/second") == commit
-    await story.work("second", {"readme": "one\n2 (zwei)\nthree\n"}, after=TARGET)
+    await story.work("second", {"readme": "one\n2 (zwei)\nthree\n"}, after=DEFAULT_TARGET_BRANCH)
     await story.merge()
     assert story.merges() == ["first", "second"]
 
@@ -208,7 +211,7 @@ async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: 
     await merger.catch_up()
     await merger.catch_up()
     assert "it fails by itself: `sh ./check` ended with exit code 1:\nbroken" in (await story.tasks())["innocent"].delay
-    assert [f"only work that fixes {TARGET} is merged now" in each for each in story.said] == [True]
+    assert [f"only work that fixes {DEFAULT_TARGET_BRANCH} is merged now" in each for each in story.said] == [True]
     await story.work("mended", {"check": "true\n"})
     await merger.catch_up()
     assert story.merges() == ["mended", "innocent"]
@@ -339,19 +342,19 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     await story.work("parser", {"parser": "text"})
     await story.merge()
     home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert await plan_manual_merge(home, rules) == (2, f"git merge {TARGET}")
+    assert await plan_manual_merge(home, rules) == (2, f"git merge {DEFAULT_TARGET_BRANCH}")
     story.atlas.commit({"mine": "text"})
     await story.merge()
     assert story.text("mine") == "text"
-    story.atlas.git("merge", "--quiet", TARGET)
-    assert await plan_manual_merge(home, rules) == (0, f"git merge {TARGET}")
+    story.atlas.git("merge", "--quiet", DEFAULT_TARGET_BRANCH)
+    assert await plan_manual_merge(home, rules) == (0, f"git merge {DEFAULT_TARGET_BRANCH}")
     newest = story.atlas.commit({"mine": "more text"})
     await story.merge()
-    assert story.atlas.git("rev-parse", TARGET) == newest
+    assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == newest
     story.atlas.git("switch", "--quiet", "--create", "other")
-    assert (await plan_manual_merge(home, rules)).command == f"git switch main && git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"git switch main && git merge {DEFAULT_TARGET_BRANCH}"
     story.atlas.git("worktree", "add", "--quiet", str(linked := home.top.with_name("my main")), "main")
-    assert (await plan_manual_merge(home, rules)).command == f"cd '{linked}' && git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"cd '{linked}' && git merge {DEFAULT_TARGET_BRANCH}"
 
 
 async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: Story) -> None:
@@ -379,7 +382,7 @@ async def test_a_commit_that_a_person_takes_back_does_not_come_again(story: Stor
     story.atlas.git("reset", "--quiet", "--hard", "HEAD~")
     newest = story.atlas.commit({"readme": "one\n"}) if way == "amend" else story.base
     await story.merge()
-    assert (story.atlas.git("rev-parse", TARGET), story.said) == (newest, [])
+    assert (story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH), story.said) == (newest, [])
 
 
 async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(story: Story) -> None:
@@ -403,7 +406,7 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
     (said,) = story.said
     assert said.startswith("there is no branch main any more") and said.endswith("`swoosh up --base trunk`")
     home, rules = await find_home(story.atlas.path), (await story.board("pam").read()).rules
-    assert (await plan_manual_merge(home, rules)).command == f"git merge {TARGET}"
+    assert (await plan_manual_merge(home, rules)).command == f"git merge {DEFAULT_TARGET_BRANCH}"
 
 
 # --- as a service -----------------------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merge_queue.policy.decision import MergeCandidate
-from cluster.agents.policy.merging.check_results import Results
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from swoosh.merkle import MerkleMap
 from swoosh.regions.board.checks import CheckedSubmission, CheckReport, with_check
 from swoosh.state import BoardTask, MergeQueue, TaskRules, Tasks
@@ -34,7 +34,9 @@ class Play:
 
     def results(self):
         own = [check for name in self.waiting[:64] for check in self.board.entries[name].checks or ()]
-        return Results([*self.board.queue.checks, *own], self.board.rules.check_hash, self.machine, tree(self.merged))
+        return RecordedCheckResults(
+            [*self.board.queue.checks, *own], self.board.rules.check_hash, self.machine, tree(self.merged)
+        )
 
     def run(self, retest=False):
         """Until nothing waits, or the target is broken."""
@@ -44,7 +46,7 @@ class Play:
                 if len(row) >= decision.count_candidates_needed(results, self.board.entries[name].checks or ()):
                     break
                 files = tree([*self.merged, *(each.task for each in row), name])
-                if not results.is_no_repair(files):
+                if not results.fails_to_repair_target(files):
                     row.append(MergeCandidate(name, files, self.board.entries[name].checks or ()))
             match decision.decide_queue_step(row, results, retest=retest):
                 case decision.CheckBatch(size):

@@ -13,7 +13,7 @@ from cluster.agents.home import find_home
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.commits.model import Committer
+from cluster.agents.policy.commits.model import CommitterKind
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers import gits
@@ -194,7 +194,7 @@ async def test_history_follows_first_parents_and_can_be_narrowed(world, reposito
     assert (await ids(paths=["a"]), await ids(paths=["b"])) == ([ours, tip], [merge])
     made, last = await repository.history(tip, most=2)
     assert (made.tree, made.parents, made.message, made.task) == (merged.tree, (ours, side), message, "t")
-    assert (made.committer, last.committer) == (Committer.MERGER, Committer.PERSON)
+    assert (made.committer, last.committer) == (CommitterKind.MERGER, CommitterKind.PERSON)
     assert await repository.contains(tip, side) and not await repository.contains(ours, side)
     assert await repository.find_merge_bases_outside(tip, [side], [ours])
     assert not await repository.find_merge_bases_outside(ours, [side], [first])

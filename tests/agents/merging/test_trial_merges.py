@@ -5,7 +5,7 @@ import pytest
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict
-from cluster.agents.policy.commits.model import Committer
+from cluster.agents.policy.commits.model import CommitterKind
 from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, RULES, User, user
 
@@ -91,7 +91,7 @@ async def test_a_message_is_kept_and_read_back_exactly(user):
     commit = await repository.commit(await repository.tree(main), [main], message)
     user.sh(f"git replace {commit} {main}")
     first, made = await repository.history(commit)
-    assert (first.id, made.message, made.parents, made.committer) == (main, message, (main,), Committer.MERGER)
+    assert (first.id, made.message, made.parents, made.committer) == (main, message, (main,), CommitterKind.MERGER)
     assert await repository.contains(commit, main)
 
 

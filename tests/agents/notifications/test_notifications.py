@@ -10,23 +10,23 @@ import pytest
 
 from cluster.agents.home import Home, Membership
 from cluster.agents.notifications import sending, sent
-from cluster.agents.notifications.notifier import END_SECONDS, LOOK_SECONDS, Notifier
-from cluster.agents.page.address import token_of
+from cluster.agents.notifications.notifier import BOARD_POLL_SECONDS, END_SECONDS, Notifier
+from cluster.agents.page.address import load_or_create_token
 from cluster.agents.policy.reports.notifications import (
     EVENTS_PER_SLICE,
-    Event,
-    Tone,
-    events_of,
-    inert,
-    message_of,
-    with_end,
-    with_failure,
+    NotificationEvent,
+    NotificationTone,
+    add_run_ended_event,
+    add_run_failed_event,
+    build_notification_message,
+    collect_notification_events,
+    sanitize_for_chat,
 )
-from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.views.source import BoardViewSource
 from cluster.runtime.clock import ManualClock
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Key, Unavailable
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules, Wait
 
 PAGE, PHONE, CHAT = "http://127.0.0.1:17000/", "ntfy://phone/hunter2hunter2", "json://chat/"
@@ -48,7 +48,9 @@ class Scene:
     async def read(self):
         if self.is_away:
             raise Unavailable("no node")
-        return Source("atlas", Snapshot(Seen(TaskRules(), dict(self.tasks)), MergeQueue(), ProjectUsage()), 0)
+        return BoardViewSource(
+            "atlas", FullBoardSnapshot(BoardSnapshot(TaskRules(), dict(self.tasks)), MergeQueue(), ProjectUsage()), 0
+        )
 
     async def send(self, url, message, clock):
         if url in self.gates:
@@ -62,9 +64,9 @@ class Scene:
         notifier = Notifier(urls, self.home, self.read, PAGE, self.clock, self.said.append, self.send)
         running = asyncio.ensure_future(notifier.run())
         yield notifier
-        await end_all([running])
+        await cancel_and_wait([running])
 
-    async def wait(self, seconds=2 * LOOK_SECONDS):
+    async def wait(self, seconds=2 * BOARD_POLL_SECONDS):
         for _ in range(int(seconds) + 1):
             for _ in range(10):
                 await asyncio.sleep(0)
@@ -105,7 +107,7 @@ async def test_many_events_become_one_message(scene):
     scene.tasks = {f"task-{number}": question("long " * 200) for number in range(sent.PAST_EVENTS_KEPT + 50)}
     for _ in range(2):
         async with scene.running(PHONE):
-            await scene.wait(LOOK_SECONDS + 1)
+            await scene.wait(BOARD_POLL_SECONDS + 1)
     (message,) = scene.got[PHONE]
     assert message.title == "atlas: 1,050 things need you"
     assert message.body.endswith(f"… and 1,042 more.\n{PAGE}#/atlas") and len(message.body) < 2_000
@@ -125,16 +127,18 @@ async def test_a_failure_is_a_notice_until_a_message_arrives(scene):
     scene.tasks, scene.failing = {"parser": question()}, {PHONE}
     async with scene.running(CHAT, PHONE) as notifier:
         await scene.wait()
-        assert [each.about for each in notifier.notices()] == ["URL number 2"]
+        assert [each.about for each in notifier.list_failure_notices()] == ["URL number 2"]
         scene.failing = set()
         await scene.wait(20)
-        assert notifier.notices() == []
+        assert notifier.list_failure_notices() == []
 
 
 def test_wording_many_events_pauses_for_the_event_loop():
     tasks = {f"task-{number}": question() for number in range(2 * EVENTS_PER_SLICE)}
-    source = Source("atlas", Snapshot(Seen(TaskRules(), tasks), MergeQueue(), ProjectUsage()), 0)
-    assert len(list(events_of(source))) == 2
+    source = BoardViewSource(
+        "atlas", FullBoardSnapshot(BoardSnapshot(TaskRules(), tasks), MergeQueue(), ProjectUsage()), 0
+    )
+    assert len(list(collect_notification_events(source))) == 2
 
 
 async def test_a_failed_message_is_made_anew_and_holds_up_no_other_destination(scene):
@@ -153,7 +157,7 @@ async def test_the_end_waits_for_a_message_that_is_under_way_and_does_not_repeat
     async with scene.running(PHONE, CHAT) as notifier:
         await scene.wait()
     scene.tasks["docs"] = question()
-    finishing = asyncio.ensure_future(notifier.finish(partial(with_end, now_ms=5)))
+    finishing = asyncio.ensure_future(notifier.send_final_message(partial(add_run_ended_event, now_ms=5)))
     await scene.wait()
     scene.gates[PHONE].set()
     await scene.wait(END_SECONDS)
@@ -167,8 +171,8 @@ async def test_the_same_failure_is_told_once_a_day_even_without_a_cluster(scene)
     scene.is_away = True
     for day in ("2026-01-01", "2026-01-01", "2026-01-02"):
         async with scene.running(PHONE) as notifier:
-            await notifier.finish(partial(with_failure, error="node-1 ended", day=day))
-    assert [(each.title, each.tone) for each in scene.got[PHONE]] == [("atlas: Failed", Tone.FAILURE)] * 2
+            await notifier.send_final_message(partial(add_run_failed_event, error="node-1 ended", day=day))
+    assert [(each.title, each.tone) for each in scene.got[PHONE]] == [("atlas: Failed", NotificationTone.FAILURE)] * 2
 
 
 async def test_a_record_that_cannot_be_stored_repeats_nothing_in_this_run(scene):
@@ -180,7 +184,7 @@ async def test_a_record_that_cannot_be_stored_repeats_nothing_in_this_run(scene)
 
 
 async def test_the_token_of_the_page_is_not_sent(scene):
-    scene.tasks["parser"] = question(f"May I use {token_of(scene.home)}?")
+    scene.tasks["parser"] = question(f"May I use {load_or_create_token(scene.home)}?")
     async with scene.running(PHONE):
         await scene.wait()
     assert "May I use ［REDACTED］?" in scene.got[PHONE][0].body
@@ -188,13 +192,13 @@ async def test_the_token_of_the_page_is_not_sent(scene):
 
 def test_text_from_agents_is_no_mention_markup_or_link():
     text = "@everyone <!channel> [a](https://example.org) `b` *c* _d_ ~e~ ||f||\n# g \x1b[31m"
-    body = message_of("atlas", [Event("key", "Question", text)], None, str).body
+    body = build_notification_message("atlas", [NotificationEvent("key", "Question", text)], None, str).body
     assert not set(body) & set("@<>[]`*_~|\n\x1b") and "://" not in body
-    assert inert("see my_file.py") == "see my_file.py"
-    assert not inert("/kick ada").startswith("/")
+    assert sanitize_for_chat("see my_file.py") == "see my_file.py"
+    assert not sanitize_for_chat("/kick ada").startswith("/")
 
 
 async def test_a_missing_library_is_explained(monkeypatch):
     monkeypatch.setattr(sending, "find_spec", lambda name: None)
     with pytest.raises(ValueError, match=r"swoosh\[notify\]"):
-        await sending.check_urls([PHONE], ManualClock())
+        await sending.check_notification_urls([PHONE], ManualClock())

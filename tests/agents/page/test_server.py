@@ -11,23 +11,23 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.agents.actions.verdicts import COMMENTS_REASON
-from cluster.agents.adapters.events import Message
+from cluster.agents.actions.verdicts import COMMENTS_ONLY_REASON
+from cluster.agents.adapters.events import MessageEvent
 from cluster.agents.checks.output import output_file
 from cluster.agents.home import Home, Membership
 from cluster.agents.page import checks, node_reads
-from cluster.agents.page.address import store_port, stored_port, token_file, token_of
-from cluster.agents.page.app import application
-from cluster.agents.page.context import NAMES_SECONDS, Page
-from cluster.agents.page.server import serving
-from cluster.agents.policy.views.page_files import HEADERS
-from cluster.agents.policy.views.source import Activity
+from cluster.agents.page.address import load_or_create_token, page_token_path, read_stored_port, store_port
+from cluster.agents.page.app import create_page_app
+from cluster.agents.page.context import NAME_CACHE_SECONDS, PageContext
+from cluster.agents.page.server import serve_page
+from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
+from cluster.agents.policy.views.source import AgentActivity
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SeededEntropy
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, Board, Key
-from swoosh.client.transport import Lost
+from swoosh.client.transport import ResponseLost
 from swoosh.state import Budget, Choice, ProposedTask
 from tests.helpers.secrets import A20
 from tests.helpers.transcripts import write
@@ -47,12 +47,13 @@ class Site:
         self.world.busy = False
         self.home.join(Membership(("http://solo",), PROJECT), Key.generate())
         board = Board(sdk(self.world, "op", SeededEntropy(1)), PROJECT)
-        self.page = Page(self.home, board, SystemClock(), self.logged.append)
+        self.page = PageContext(self.home, board, SystemClock(), self.logged.append)
         self.agent = Board(sdk(self.world, "alice", SeededEntropy(2)), PROJECT)
 
     def client(self):
         return TestClient(
-            TestServer(application(self.page)), headers={"Authorization": f"Bearer {token_of(self.home)}"}
+            TestServer(create_page_app(self.page)),
+            headers={"Authorization": f"Bearer {load_or_create_token(self.home)}"},
         )
 
     async def act(self, name, **body):
@@ -127,13 +128,15 @@ async def test_without_the_token_only_the_files_of_the_page_are_served(site):
     for route in site.http.app.router.routes():
         path = route.resource.canonical.replace("{route}", "state").replace("{name}", "board")
         if route.method != "HEAD" and path != "/" and not path.startswith("/page/"):
-            for shown in ("", "Bearer ", "Bearer é", f"Bearer {token_of(site.home)[:-1]}"):
+            for shown in ("", "Bearer ", "Bearer é", f"Bearer {load_or_create_token(site.home)[:-1]}"):
                 answer = await site.http.request(route.method, path, headers={"Authorization": shown})
                 assert answer.status == 401 and "swoosh open" in (await answer.json())["error"], path
     for path, status in (("/", 200), ("/page/main.js", 200), ("/page/none.js", 404), ("/page/..%2Fpage.py", 401)):
         answer = await site.http.get(path, headers={"Authorization": ""})
         assert answer.status == status
-        assert status != 200 or answer.headers["Content-Security-Policy"] == HEADERS["Content-Security-Policy"]
+        assert (
+            status != 200 or answer.headers["Content-Security-Policy"] == PAGE_FILE_HEADERS["Content-Security-Policy"]
+        )
 
 
 @pytest.mark.parametrize(
@@ -159,28 +162,30 @@ async def test_another_user_is_refused_even_with_the_token(site):
         theirs = socket.socket()
     theirs.connect((site.http.host, site.http.port))
     reader, writer = await asyncio.open_connection(sock=theirs)
-    writer.write(f"GET / HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {token_of(site.home)}\r\n\r\n".encode())
+    writer.write(
+        f"GET / HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {load_or_create_token(site.home)}\r\n\r\n".encode()
+    )
     answer = await reader.read()
     writer.close()
     assert b" 403 " in answer and b"Only the user who started" in answer
 
 
 async def test_deleting_the_file_of_the_token_replaces_it_at_once(site):
-    old, file = token_of(site.home), token_file(site.home)
+    old, file = load_or_create_token(site.home), page_token_path(site.home)
     assert file.stat().st_mode & 0o777 == 0o600
     for spoil in (file.unlink, lambda: file.write_text("")):
         spoil()
         assert (await site.http.get("/view/session")).status == 401
-        assert len(token_of(site.home)) == len(old) and token_of(site.home) != old
+        assert len(load_or_create_token(site.home)) == len(old) and load_or_create_token(site.home) != old
 
 
 async def test_port_and_token_stay_until_another_program_has_the_port(tmp_path):
     home, said = Site(tmp_path).home, []
 
     async def start(wanted=None):
-        async with serving(home, wanted, SystemClock(), said.append, said.append) as (_, port):
-            assert stored_port(home) == port
-            return port, token_of(home)
+        async with serve_page(home, wanted, SystemClock(), said.append, said.append) as (_, port):
+            assert read_stored_port(home) == port
+            return port, load_or_create_token(home)
 
     first = await start()
     assert await start() == first and not said
@@ -257,7 +262,7 @@ async def test_comments_need_no_reason_and_quote_no_secret(site):
     comment = {"file": "a.py", "line": 3, "text": "Remove this", "quote": f"key = '{SECRET}'", "removed": False}
     await site.does("reject", task="parser", commit=COMMIT, comments=[comment])
     (verdict,) = site.tasks["parser"].past_verdicts
-    assert verdict.reason == COMMENTS_REASON
+    assert verdict.reason == COMMENTS_ONLY_REASON
     assert [(each.file, each.line, each.quote) for each in verdict.comments] == [("a.py", 3, "key = '[REDACTED]'")]
 
 
@@ -268,7 +273,7 @@ async def test_a_lost_answer_is_unknown_and_the_repetition_takes_no_second_step(
     def lose(method, url, body):
         answer = answer_of(method, url, body)
         if method == "POST":
-            raise Lost("no answer")
+            raise ResponseLost("no answer")
         return answer
 
     with monkeypatch.context() as patch:
@@ -307,7 +312,7 @@ async def test_a_position_in_a_transcript_that_was_replaced_is_ignored(site):
     async def read(**position):
         return await (await site.http.get("/local/transcript", params={"task": "a", "attempt": 1, **position})).json()
 
-    write(site.page.logs, "a.1", Message("Hello"))
+    write(site.page.transcripts_folder, "a.1", MessageEvent("Hello"))
     end = await read()
     assert not (await read(after=end["end"], version=end["version"]))["entries"]
     assert await read(after=end["end"], version="earlier") == end and end["entries"]
@@ -325,7 +330,9 @@ async def test_the_output_of_a_check_is_scrubbed_and_limited(site):
 
     assert (await get(output))[0] == 404 and (await get("../key"))[0] == 400
     (file := output_file(site.home, output)).parent.mkdir()
-    file.write_text(f"$ make\n\x1b[31m{SECRET}\x1b[0m {token_of(site.home)}\n" + f"{'.' * 999}\n" * 600 + "FAILED\n")
+    file.write_text(
+        f"$ make\n\x1b[31m{SECRET}\x1b[0m {load_or_create_token(site.home)}\n" + f"{'.' * 999}\n" * 600 + "FAILED\n"
+    )
     _, shown = await get(output)
     assert shown["text"].startswith("$ make\n[REDACTED] [REDACTED]\n") and shown["text"].endswith(".\nFAILED\n")
     assert f"{shown['left_out']:,} bytes are left out" in shown["text"]
@@ -370,8 +377,8 @@ async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp
             assert (await http.get("/metrics")).status == 404 and (await http.post("/state")).status == 405
             stream = (await http.get("/watch")).content
             assert await stream.readuntil(b"\n\n") == b"data: 1\n\n"
-            site.page.observe(AgentStatus("ada", Activity.REVIEWING, 0.0))
-            assert await stream.readuntil(b"\n\n") == node_reads.AGENTS_EVENT
+            site.page.record_agent_status(AgentStatus("ada", AgentActivity.REVIEWING, 0.0))
+            assert await stream.readuntil(b"\n\n") == node_reads.AGENTS_CHANGED_EVENT
             rest.set()
             assert await stream.read() == b"data: 2\n\n"
             assert asked == ["/state"], "the node that has answered is asked first"
@@ -401,18 +408,18 @@ async def test_a_silent_node_is_asked_last_once_the_browser_has_given_up_on_it(t
         async with site.client() as http:
             asking = asyncio.ensure_future(http.get("/members"))
             await reached.wait()
-            await end_all([asking])
+            await cancel_and_wait([asking])
             await left.wait()
             assert await (await http.get("/members")).json() == "healthy"
 
 
 async def test_tabs_hear_of_an_agent_only_when_it_does_something_else(tmp_path):
-    page, status = Site(tmp_path).page, AgentStatus("ada", Activity.WORKING, 0.0, "parser", "Bash: make")
-    page.observe(status)
+    page, status = Site(tmp_path).page, AgentStatus("ada", AgentActivity.WORKING, 0.0, "parser", "Bash: make")
+    page.record_agent_status(status)
     changed = page.agents_changed
-    page.observe(status)
+    page.record_agent_status(status)
     assert not changed.is_set()
-    page.observe(AgentStatus("ada", Activity.WORKING, 0.0, "parser", "Bash: ls"))
+    page.record_agent_status(AgentStatus("ada", AgentActivity.WORKING, 0.0, "parser", "Bash: ls"))
     assert changed.is_set()
 
 
@@ -420,6 +427,6 @@ async def test_a_key_that_is_registered_later_gets_its_name(tmp_path, monkeypatc
     page = Site(tmp_path).page
     monkeypatch.setattr(page.board, "names", AsyncMock(side_effect=[{"a": "ada"}, {"a": "ada", "b": "bo"}]))
     page.clock = Mock(monotonic=lambda: 0)
-    assert await page.names() == await page.names() == {"a": "ada"}
-    page.clock = Mock(monotonic=lambda: NAMES_SECONDS)
-    assert (await page.names())["b"] == "bo"
+    assert await page.read_key_names() == await page.read_key_names() == {"a": "ada"}
+    page.clock = Mock(monotonic=lambda: NAME_CACHE_SECONDS)
+    assert (await page.read_key_names())["b"] == "bo"

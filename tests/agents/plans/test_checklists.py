@@ -4,14 +4,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.agents.plans.notation import write_checklist
+from cluster.agents.plans.notation import format_checklist
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import ItemState, PlanError, PlanItem
-from cluster.agents.policy.plans.validation import validate
+from cluster.agents.policy.plans.validation import validate_plans
 
 
 def items(text, known=()):
-    return {item.id: item for item in validate([parse_plan(text, "PLAN.md")], known)}
+    return {item.id: item for item in validate_plans([parse_plan(text, "PLAN.md")], known)}
 
 
 def waits(text):
@@ -133,7 +133,7 @@ def test_phases_come_in_order_also_across_one_that_is_ticked_off():
 def test_an_item_waits_for_as_many_parts_as_a_task_may_and_says_so():
     text = "- [ ] all\n" + "".join(f"  - [ ] part {number}\n" for number in range(801))
     plan = parse_plan(text, "PLAN.md")
-    assert len(validate([plan])[0].after) == 800
+    assert len(validate_plans([plan])[0].after) == 800
     assert "all waits only for the last 800 of the 801 items" in str(*plan.notes)
 
 
@@ -166,7 +166,7 @@ def test_a_written_plan_is_a_plain_checklist():
         PlanItem("docs", "Describe it", "- [ ] With examples", ("parser",), 1, ("web",)),
         PlanItem("old", "Choose a grammar", state=ItemState.DONE),
     ]
-    assert write_checklist(plan) == (
+    assert format_checklist(plan) == (
         '- [ ] Write the parser {#parser files=src/,"a b.py"}\n\n  It reads:\n\n  - one file\n  - at a time\n\n'
         "- [ ] Describe it {#docs after=parser priority=1 label=web}\n\n  ```markdown\n  - [ ] With examples\n  ```\n\n"
         "- [x] Choose a grammar {#old}\n"
@@ -210,7 +210,7 @@ def test_any_written_plan_is_read_back_unchanged(drawn):
     def said(item):
         return item.id, item.title, item.text, item.after, item.priority, item.labels, item.files
 
-    read = parse_plan(f"<!-- Edit this plan. -->\n\n{write_checklist(plan)}", "plan.md")
+    read = parse_plan(f"<!-- Edit this plan. -->\n\n{format_checklist(plan)}", "plan.md")
     assert ([*map(said, read.items)], read.notes) == ([*map(said, plan)], ())
 
 
@@ -218,7 +218,7 @@ def test_an_item_that_is_struck_through_is_left_out():
     text = "- [ ] ~~Use Redis~~ (too big)\n- [ ] ~~Cache it~~ {#cache}\n- [ ] ~~Red~~ Blue paint\n"
     assert list(waits(text)) == ["red-blue-paint"]
     assert notes(text)[1] == "PLAN.md:2: cache is left out, because it is struck through"
-    assert items(write_checklist([PlanItem("a", "~~a~~")]))["a"].is_open
+    assert items(format_checklist([PlanItem("a", "~~a~~")]))["a"].is_open
 
 
 def test_items_behind_the_last_phase_are_named():

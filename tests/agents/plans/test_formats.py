@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.plans.notation import write_checklist
-from cluster.agents.plans.reading import parse_plan, plan_files, read_plan
+from cluster.agents.plans.notation import format_checklist
+from cluster.agents.plans.reading import list_plan_files, parse_plan, read_plan
 from cluster.agents.policy.plans.model import PlanError, PlanFormat
-from cluster.agents.policy.plans.validation import validate
+from cluster.agents.policy.plans.validation import validate_plans
 
 SAMPLES = Path(__file__).parent / "samples"
 MANUAL = Path(__file__).parents[3] / "docs" / "plans.md"
@@ -22,7 +22,7 @@ def sample(name):
 
 
 def items(plan, prefix=""):
-    return {item.id.removeprefix(prefix): item for item in validate([plan])}
+    return {item.id.removeprefix(prefix): item for item in validate_plans([plan])}
 
 
 def waits(plan, prefix=""):
@@ -59,7 +59,7 @@ def test_spec_kit_runs_item_by_item_except_for_neighbours_with_p():
         "t009 t008",
     ]
     assert [note.text.partition(":")[0] for note in plan.notes[1:]] == ["'All contracts have tests' is left out"]
-    assert [(group.task, len(group.items)) for group in plan.groups] == [("001-loans-t008", 5)]
+    assert [(group.joined_task_id, len(group.items)) for group in plan.groups] == [("001-loans-t008", 5)]
 
 
 def test_a_spec_kit_item_keeps_its_phase_story_steps_and_paths():
@@ -83,9 +83,9 @@ def test_prose_gives_no_file_hints():
 
 def test_a_second_feature_changes_no_id_of_the_first():
     first, second = (parse_plan("- [ ] T001 Begin", f"specs/{name}/tasks.md") for name in ("001-a", "002-b"))
-    assert [item.id for item in validate([first, second])] == ["001-a-t001", "002-b-t001"]
-    assert [item.id for item in validate([first, second], {"t001-begin"})] == ["t001-begin", "002-b-t001"]
-    assert [item.id for item in validate([first], {"t001-begin", "001-a-t001"})] == ["001-a-t001"]
+    assert [item.id for item in validate_plans([first, second])] == ["001-a-t001", "002-b-t001"]
+    assert [item.id for item in validate_plans([first, second], {"t001-begin"})] == ["t001-begin", "002-b-t001"]
+    assert [item.id for item in validate_plans([first], {"t001-begin", "001-a-t001"})] == ["001-a-t001"]
 
 
 def test_a_dependency_on_a_later_item_keeps_both_in_their_place():
@@ -217,7 +217,7 @@ def test_backlog_has_one_task_in_each_file(folder):
         "## Description\n\nReaders queue for a book that is lent.\n\n## Acceptance Criteria\n"
         "- [ ] #1 The first in the queue gets the book\n- [ ] #2 A reader can leave the queue\n\nTags: backend"
     )
-    assert len(plan_files(SAMPLES / folder)) == 3
+    assert len(list_plan_files(SAMPLES / folder)) == 3
 
 
 def test_one_backlog_file_does_not_wait_for_a_completed_one():
@@ -338,12 +338,12 @@ def test_each_example_in_the_manual_is_read_as_the_manual_says():
     plans = [parse_plan(text, name) for name, text, _ in examples]
     assert {plan.format for plan in plans} == set(PlanFormat)
     for plan, (_, _, sentence) in zip(plans, examples, strict=True):
-        assert re.findall("`(.*?)`", sentence) == [item.id for item in validate([plan]) if item.is_open]
+        assert re.findall("`(.*?)`", sentence) == [item.id for item in validate_plans([plan]) if item.is_open]
 
 
 def open_items(document, tag=None):
     plan = parse_plan(json.dumps(document), "tasks.json", tag)
-    return {item.id: item.after for item in validate([plan]) if item.is_open}
+    return {item.id: item.after for item in validate_plans([plan]) if item.is_open}
 
 
 def test_one_tag_of_task_master_can_be_chosen():
@@ -380,4 +380,4 @@ def test_subtasks_of_task_master_may_repeat_their_ids():
 def test_a_plan_gives_an_acceptance_command(text):
     (item,) = parse_plan(text, "plan").items
     assert (item.title, item.acceptance) == ("Fees", "grep -E 'a{1,2}|\"' <fees.txt")
-    assert parse_plan(write_checklist([item]), "plan").items[0].acceptance == item.acceptance
+    assert parse_plan(format_checklist([item]), "plan").items[0].acceptance == item.acceptance

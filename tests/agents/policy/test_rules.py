@@ -2,8 +2,14 @@
 
 import pytest
 
-from cluster.agents.policy.rules import RuleOptions, approved_enough, is_inside_repository, reviewers_for, rules_with
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.rules import (
+    RuleOptions,
+    apply_rule_options,
+    compute_reviewer_count,
+    find_sufficiently_approved_tasks,
+    is_inside_repository,
+)
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, TaskRules, Verdict
 
 STORED = TaskRules("trunk", "next", "make test", 2, 5, setup="npm ci", protected=("deploy",))
@@ -11,7 +17,7 @@ STORED = TaskRules("trunk", "next", "make test", 2, 5, setup="npm ci", protected
 
 def test_rules_that_are_not_named_stay_and_empty_ones_are_removed():
     def applied(options, stored=STORED):
-        return rules_with(options, stored, base="main", target="swoosh/merged")
+        return apply_rule_options(options, stored, base="main", target="swoosh/merged")
 
     assert applied(RuleOptions()) == STORED
     assert applied(RuleOptions(), TaskRules()) == TaskRules("main", "swoosh/merged")
@@ -31,7 +37,7 @@ def test_a_cache_lies_inside_the_repository(path):
 
 @pytest.mark.parametrize(("workers", "approvals", "reviewers"), [(3, 1, 1), (3, 2, 2), (9, 1, 3), (9, 0, 0)])
 def test_there_are_enough_reviewers_for_the_approvals_and_the_workers(workers, approvals, reviewers):
-    assert reviewers_for(workers, approvals) == reviewers
+    assert compute_reviewer_count(workers, approvals) == reviewers
 
 
 def test_fewer_approvals_accept_no_held_submission_and_count_no_revoked_key():
@@ -42,7 +48,7 @@ def test_fewer_approvals_accept_no_held_submission_and_count_no_revoked_key():
         "new": BoardTask("", state="DONE"),
         "open": BoardTask(""),
     }
-    board = Seen(TaskRules(), tasks)
-    assert approved_enough(board, 0) == ["approved", "new"]
-    assert approved_enough(board, 1) == ["approved"]
-    assert approved_enough(board, 1, revoked=["bob"]) == []
+    board = BoardSnapshot(TaskRules(), tasks)
+    assert find_sufficiently_approved_tasks(board, 0) == ["approved", "new"]
+    assert find_sufficiently_approved_tasks(board, 1) == ["approved"]
+    assert find_sufficiently_approved_tasks(board, 1, revoked=["bob"]) == []

@@ -5,13 +5,13 @@ import json
 import pytest
 
 from cluster.agents.home import Membership
-from cluster.agents.policy.scrubbing import Scrubber
-from cluster.agents.transcripts.scrubbing import scrubber_for
+from cluster.agents.policy.scrubbing import SecretScrubber
+from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from swoosh.client import Key
 from tests.helpers.private_keys import EC_KEY
 from tests.helpers.transcripts import GITHUB_TOKEN
 
-scrub = Scrubber().scrub
+scrub = SecretScrubber().scrub
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_values_of_secret_variables_and_tokens_of_the_repository_go(tmp_path, mo
     (tmp_path / "page-token").write_text("of-the-page")
     (tmp_path / "read").write_text("of-the-cluster\n")
     (tmp_path / "cluster.toml").write_bytes(Membership(token_file="read").to_toml())
-    scrubber = scrubber_for(tmp_path / "logs")
+    scrubber = build_transcript_scrubber(tmp_path / "logs")
     for value in ("plain-words-only", "lines of it are long", "/not/a/path", "in-an-address"):
         assert scrubber.scrub(f"<{value}>") == "<[REDACTED]>"
     assert scrubber.scrub("of-the-page of-the-cluster") == "[REDACTED] [REDACTED]"

@@ -7,18 +7,18 @@ from swoosh import canonical
 def test_the_end_of_an_output_can_be_shown_to_anybody():
     key = "AKIA" + "IOSFODNN7EXAMPL3"
     printed = f"one\n\x1b[31mtwo\x1b[0m\n 10%\r 50%\r100%\n\n\x1b]0;title\x07key {key}\x00\n\n"
-    assert text.tail(printed, 3) == "two\n100%\nkey [REDACTED]\N{REPLACEMENT CHARACTER}"
-    assert text.tail("") == text.head("") == ""
+    assert text.sanitize_tail(printed, 3) == "two\n100%\nkey [REDACTED]\N{REPLACEMENT CHARACTER}"
+    assert text.sanitize_tail("") == text.sanitize_head("") == ""
 
 
 def test_the_log_accepts_any_cleaned_text():
-    canonical.check({"reason": text.head("cafe\N{COMBINING ACUTE ACCENT} \udcff")})
+    canonical.check({"reason": text.sanitize_head("cafe\N{COMBINING ACUTE ACCENT} \udcff")})
 
 
 def test_a_title_becomes_one_line():
-    assert text.one_line("Fix \x1b[31mit\n\nApproved-by: boss\N{LINE SEPARATOR}x") == "Fix it Approved-by: boss x"
-    assert text.short_line("begin " + "x" * 500 + " end", 20) == "begin xx … xxxxx end"
+    assert text.to_one_line("Fix \x1b[31mit\n\nApproved-by: boss\N{LINE SEPARATOR}x") == "Fix it Approved-by: boss x"
+    assert text.to_short_line("begin " + "x" * 500 + " end", 20) == "begin xx … xxxxx end"
 
 
 def test_a_secret_is_found_in_the_form_in_which_it_would_be_sent():
-    assert "Q7ZR" not in text.clean("A\N{KELVIN SIGN}IA" + "Q7ZR4NW2KD5HT3VB")
+    assert "Q7ZR" not in text.sanitize_text("A\N{KELVIN SIGN}IA" + "Q7ZR4NW2KD5HT3VB")

@@ -4,9 +4,9 @@ import pytest
 
 from cluster.agents.forges.policy.branch_rules import BranchRules
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState
-from cluster.agents.policy.merging.problems import HEADINGS, Problem
+from cluster.agents.policy.merging.problems import HEADINGS_BY_PROBLEM, MergerProblem
 from cluster.agents.pull_requests.policy import blockers
-from cluster.agents.pull_requests.policy.checks import Below, standing
+from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_unpassed_checks
 from swoosh import limits
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.github import GitHubServer
@@ -29,7 +29,7 @@ async def stays(team, *warnings):
     await team.clock.sleep(130)
     assert (team.task("parser").is_delivered, team.task("parser").failures) == (True, 0)
     assert team.warnings() == list(warnings)
-    assert set(warnings) <= {*HEADINGS, Problem.RULES_UNREAD}
+    assert set(warnings) <= {*HEADINGS_BY_PROBLEM, MergerProblem.RULES_UNREAD}
 
 
 def text_of(team, code):
@@ -73,7 +73,7 @@ async def test_if_the_rules_cannot_be_read_that_is_said_once_and_every_check_cou
     team.forge.require("main", ["tests"], is_ruleset=False)
     team.forge.hides_rules = True
     request = await delivered(team)
-    await stays(team, Problem.RULES_UNREAD)
+    await stays(team, MergerProblem.RULES_UNREAD)
     team.forge.set_status(request.head, "failure", "coverage")
     await team.until_state("parser", "OPEN")
     assert sum("does not let the token read the rules of main" in each for each in team.helpers[0].said) == 1
@@ -86,8 +86,8 @@ def test_a_check_that_fails_on_the_base_too_is_a_need_until_it_passes_there(serv
         team.forge.set_status(team.branches["main"], "failure", "tests", log="No")
         team.forge.set_status(team.push("main", {"news": "one\n"}), "pending", "tests", log="")
         team.forge.set_status(request.head, "failure", "tests", log="No")
-        await stays(team, Problem.BASE_CHECK_FAILS)
-        assert text_of(team, Problem.BASE_CHECK_FAILS).startswith("a check fails for parser, but also on main")
+        await stays(team, MergerProblem.BASE_CHECK_FAILS)
+        assert text_of(team, MergerProblem.BASE_CHECK_FAILS).startswith("a check fails for parser, but also on main")
         team.forge.set_status(team.branches["main"], "success", "tests", log="")
         await team.until_state("parser", "OPEN")
         await team.until(lambda: not team.warnings())
@@ -112,8 +112,8 @@ def test_a_failure_that_an_included_request_has_too_is_left_to_that_ones_agent()
         (ForgeCheckState.PENDING, False),
         (ForgeCheckState.PASSED, True),
     ):
-        below = Below(dependencies=[ForgeCheck("job-2", "tests", state, 1)])
-        assert standing([failed], BranchRules(), below).failed == ((failed,) if is_own else ())
+        below = BaselineChecks(dependencies=[ForgeCheck("job-2", "tests", state, 1)])
+        assert classify_unpassed_checks([failed], BranchRules(), below).failed == ((failed,) if is_own else ())
 
 
 @every_server
@@ -136,8 +136,8 @@ def test_a_check_without_a_result_is_a_need_until_it_runs(server, state, words):
         team.forge.require("main", ["tests"])
         request = await delivered(team)
         team.forge.set_status(request.head, state, "tests", log="")
-        await stays(team, Problem.PULL_REQUEST_BLOCKED)
-        text = text_of(team, Problem.PULL_REQUEST_BLOCKED)
+        await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
+        text = text_of(team, MergerProblem.PULL_REQUEST_BLOCKED)
         assert words in text and ("tests" in text or "(pipeline)" in text)
         assert sum(words in each for each in team.helpers[0].said) == 1
         team.forge.set_status(request.head, "pending", "tests", log="")
@@ -164,9 +164,9 @@ def test_removal_from_the_merge_queue_is_a_need_until_it_is_back_or_has_new_work
             team.forge.enqueue("grace", request.number)
             await stays(team)
             team.forge.dequeue("grace", request.number, "the pipeline did not succeed")
-            await stays(team, Problem.PULL_REQUEST_BLOCKED)
+            await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
         why = ", because the pipeline did not succeed" if server is GitLabServer else " by grace"
-        assert text_of(team, Problem.PULL_REQUEST_BLOCKED).endswith(f"removed from the merge queue{why}")
+        assert text_of(team, MergerProblem.PULL_REQUEST_BLOCKED).endswith(f"removed from the merge queue{why}")
         team.forge.comment("grace", request.number, "/swoosh It breaks with the new lexer")
         await team.until_state("parser", "OPEN")
         await team.deliver("parser")
@@ -180,7 +180,7 @@ def test_removal_from_the_merge_queue_is_a_need_until_it_is_back_or_has_new_work
 async def test_a_need_outlives_neither_a_merge_nor_its_helper(team):
     request = await delivered(team)
     team.forge.set_status(request.head, "cancelled", log="")
-    await stays(team, Problem.PULL_REQUEST_BLOCKED)
+    await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
     await team.helpers[0].stop()
     team.squash(request)
     team.helper()
@@ -203,7 +203,7 @@ async def test_many_blocked_requests_leave_room_for_other_warnings(team):
     await open_requests(team, limits.WARNINGS_KEPT, lambda head: team.forge.set_status(head, "waiting", log=""))
     team.helper()
     await team.clock.sleep(10)
-    assert team.warnings() == [Problem.PULL_REQUEST_BLOCKED] * (blockers.SEPARATE_MAX + 1)
+    assert team.warnings() == [MergerProblem.PULL_REQUEST_BLOCKED] * (blockers.SEPARATE_WARNINGS_MAX + 1)
     assert team.queue.warnings[-1].text.endswith("task-8, task-9, task-10 and 13 more")
 
 

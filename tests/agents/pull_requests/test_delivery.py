@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Delivery
 from tests.helpers.forge_servers.github import GitHubServer
@@ -32,7 +32,7 @@ def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
         prompt = team.prompts[-1]
         assert all(each in prompt for each in ("> Use tabs", "> Nearly there", 'line 1 of "parser"', "> Too vague"))
         assert "keys" not in prompt
-        assert request.head == team.task("parser").pull_request.pushed != first
+        assert request.head == team.task("parser").pull_request.last_pushed_commit != first
         assert request.text.startswith("Needed for the release.")
         assert request.text.endswith("- [ ] tell support")
         assert team.task("parser").commit[:10] in request.text
@@ -42,7 +42,7 @@ def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
         await team.until_state("parser", "MERGED")
         task = team.task("parser")
         assert (task.merged, task.failures, task.pull_request.state) == (request.merged, 1, "merged")
-        assert team.branches == {"main": request.merged, TARGET: request.merged}
+        assert team.branches == {"main": request.merged, DEFAULT_TARGET_BRANCH: request.merged}
 
     on_virtual_time(run, server=server)
 
@@ -253,7 +253,7 @@ async def test_a_merger_without_a_token_stands_by_and_gives_way_on_its_machine(t
     await team.begin("first", "second")
     machine = team.machine()
     without = team.helper(has_token=False, machine=machine)
-    await team.until(lambda: TARGET in team.branches)
+    await team.until(lambda: DEFAULT_TARGET_BRANCH in team.branches)
     delivering = team.helper(machine=machine)
     await team.until(lambda: team.world.regions.tasks.rules.delivery)
     await team.deliver("first")
@@ -290,10 +290,10 @@ async def test_work_that_was_merged_before_the_rule_stays_on_the_target(team):
     await team.work("earlier")
     await team.until_state("earlier", "MERGED")
     await merger.stop()
-    kept, helper = team.branches[TARGET], team.helper()
+    kept, helper = team.branches[DEFAULT_TARGET_BRANCH], team.helper()
     team.squash(await team.deliver("later"))
     await team.until_state("later", "MERGED")
-    assert team.branches[TARGET] == kept
+    assert team.branches[DEFAULT_TARGET_BRANCH] == kept
     assert sum("has the work on earlier that main lacks" in each for each in helper.said) == 1
 
 
@@ -382,7 +382,7 @@ def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after
         await team.clock.sleep(200)
         assert [team.task(name).state for name in ("merged", "closed", "open")] == ["MERGED", "OPEN", "ACCEPTED"]
         assert team.task("closed").reasons[0].startswith("its pull request was closed and not merged: https://")
-        assert team.objects.contains(team.branches[TARGET], team.branches["main"])
+        assert team.objects.contains(team.branches[DEFAULT_TARGET_BRANCH], team.branches["main"])
 
         team.upgrade()
         await team.until_state("open", "OPEN")

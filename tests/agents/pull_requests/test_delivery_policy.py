@@ -2,24 +2,24 @@
 
 import pytest
 
-from cluster.agents.policy.commits.change_trailer import ChangeName
-from cluster.agents.policy.commits.delivery_trailer import trailer_in, with_trailer
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
+from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer, set_delivery_trailer
 from cluster.agents.policy.commits.model import SigningSettings
-from cluster.agents.policy.tasks.unmerged_dependencies import unmerged_dependencies
+from cluster.agents.policy.tasks.unmerged_dependencies import list_unmerged_dependencies
 from cluster.agents.pull_requests.policy import delivery
-from cluster.agents.pull_requests.policy.branch import Branch, BranchCommit, Kind
+from cluster.agents.pull_requests.policy.branch import BranchCommit, CommitOrigin, PullBranch
 from cluster.agents.pull_requests.policy.delivery import (
-    Arrival,
+    CommitSigningMode,
     DependencyConflict,
-    Failure,
-    PeoplesWork,
+    HumanCommitObstacle,
+    MergeCompleteness,
     Plan,
-    Remainder,
+    ReapplyResult,
     SignatureRule,
-    Signing,
+    TaskFailure,
 )
 from swoosh import limits
-from swoosh.client.task_index import Group, IndexedTasks, index_of
+from swoosh.client.task_index import IndexedTasks, TaskGroup, get_task_index
 from swoosh.state import BoardTask, Dependency, PullContent, PullRequest
 
 OLD, NEW, OTHER = "1" * 40, "2" * 40, "3" * 40
@@ -39,7 +39,11 @@ def test_dependencies_come_in_the_order_in_which_they_are_applied():
         "b": delivered("a", state="OPEN"),
         "last": BoardTask("A task", after=("b", "closed")),
     }
-    assert unmerged_dependencies("last", tasks) == (Dependency("a", OLD), Dependency("b", OLD), Dependency("closed"))
+    assert list_unmerged_dependencies("last", tasks) == (
+        Dependency("a", OLD),
+        Dependency("b", OLD),
+        Dependency("closed"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -47,12 +51,12 @@ def test_dependencies_come_in_the_order_in_which_they_are_applied():
 )
 def test_a_task_behind_a_dropped_one_counts_only_while_it_can_be_built_on(first, counts):
     tasks = {"a": first, "b": BoardTask("B", after=("a",), state="DROPPED"), "c": BoardTask("C", after=("b",))}
-    assert bool(unmerged_dependencies("c", tasks)) == counts
+    assert bool(list_unmerged_dependencies("c", tasks)) == counts
 
 
 def test_a_task_is_ready_on_a_stackable_request_unless_the_stack_is_too_high():
     below = [f"t{number}" for number in range(limits.STACK_MAX)]
-    tasks = IndexedTasks.of({"a": BoardTask("A"), "b": BoardTask("B", after=("a",))})
+    tasks = IndexedTasks.from_tasks({"a": BoardTask("A"), "b": BoardTask("B", after=("a",))})
     for first, ready in (
         (delivered(), ["b"]),
         (delivered(below=below), []),
@@ -61,39 +65,42 @@ def test_a_task_is_ready_on_a_stackable_request_unless_the_stack_is_too_high():
         (delivered(stackable=False), []),
     ):
         tasks = tasks.with_changes({"a": first})
-        assert list(index_of(tasks).names(Group.READY)) == ready
+        assert list(get_task_index(tasks).get_task_names(TaskGroup.READY)) == ready
 
 
 def test_a_request_is_due_when_its_dependencies_have_changed():
     tasks = {"a": delivered(), "b": delivered("a", below=["a"])}
-    assert not delivery.is_due("b", tasks)
-    assert not delivery.is_due("b", tasks | {"a": delivered(state="CLAIMED")})
+    assert not delivery.is_delivery_due("b", tasks)
+    assert not delivery.is_delivery_due("b", tasks | {"a": delivered(state="CLAIMED")})
     for changed in (delivered(state="MERGED"), delivered(state="DROPPED"), delivered(state="STUCK", request="closed")):
-        assert delivery.is_due("b", tasks | {"a": changed})
+        assert delivery.is_delivery_due("b", tasks | {"a": changed})
 
 
 def test_a_new_trailer_replaces_the_old_one_and_joins_the_others():
-    first = with_trailer("Subject\n\nDone-by: claude\n", ChangeName.of("a", OLD), "a" * 64)
-    second = with_trailer(first, ChangeName.of("a", NEW), "b" * 64)
+    first = set_delivery_trailer("Subject\n\nDone-by: claude\n", SubmissionReference.from_commit("a", OLD), "a" * 64)
+    second = set_delivery_trailer(first, SubmissionReference.from_commit("a", NEW), "b" * 64)
     assert second == "Subject\n\nDone-by: claude\nSwoosh-Delivery: a@222222222222 bbbbbbbbbbbb\n"
-    assert (trailer_in(second).fits("b" * 64), trailer_in(second).fits("a" * 64)) == (True, False)
+    assert (
+        parse_delivery_trailer(second).matches_change_id("b" * 64),
+        parse_delivery_trailer(second).matches_change_id("a" * 64),
+    ) == (True, False)
 
 
 COMMITS = {
-    "dependency": (Kind.DELIVERED, ChangeName.of("other", OTHER)),
-    "ours": (Kind.DELIVERED, ChangeName.of("task", OLD)),
-    "pushed": (Kind.DELIVERED, ChangeName.of("task", NEW)),
-    NEW: (Kind.AGENTS,),
-    "theirs": (Kind.PEOPLES,),
-    "update": (Kind.PLAIN_MERGE,),
+    "dependency": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("other", OTHER)),
+    "ours": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("task", OLD)),
+    "pushed": (CommitOrigin.DELIVERED, SubmissionReference.from_commit("task", NEW)),
+    NEW: (CommitOrigin.AGENTS,),
+    "theirs": (CommitOrigin.PEOPLES,),
+    "update": (CommitOrigin.PLAIN_MERGE,),
 }
 
 
 def planned(names, *, commit=NEW, includes=(), wanted=(), has_request=True):
     commits = tuple(BranchCommit(x, (parent,), *COMMITS[x]) for parent, x in zip(["base", *names], names, strict=False))
-    task, branch = delivered(commit=commit), Branch("task", names[-1], commits)
-    found = delivery.plan(task, branch, wanted, includes, has_request=has_request)
-    if isinstance(found, PeoplesWork):
+    task, branch = delivered(commit=commit), PullBranch("task", names[-1], commits)
+    found = delivery.plan_branch_update(task, branch, wanted, includes, has_request=has_request)
+    if isinstance(found, HumanCommitObstacle):
         return found
     ids = ([each.id for each in some] for some in (found.earlier, found.later))
     return Plan(found.keep, found.may_append, *map(tuple, ids), found.abandons)
@@ -105,9 +112,9 @@ def test_a_submission_replaces_what_has_no_work_of_people():
 
 def test_work_of_people_is_built_on_or_copied_and_never_overwritten():
     both = ["ours", "theirs"]
-    assert planned(both) == PeoplesWork("theirs")
-    assert planned(["theirs"], commit=OLD) == PeoplesWork("theirs")
-    assert planned(["ours", "dependency"]) == PeoplesWork("dependency")
+    assert planned(both) == HumanCommitObstacle("theirs")
+    assert planned(["theirs"], commit=OLD) == HumanCommitObstacle("theirs")
+    assert planned(["ours", "dependency"]) == HumanCommitObstacle("dependency")
     assert planned(both, has_request=False) == Plan(abandons=True)
     assert planned(both, includes=both) == Plan(may_append=True, earlier=("ours", "theirs"))
     assert planned(["dependency", *both], includes=both) == Plan(earlier=("ours", "theirs"))
@@ -120,37 +127,39 @@ def test_the_push_of_a_helper_that_has_died_is_kept_if_it_has_the_right_dependen
 
 
 def test_no_agent_runs_for_what_a_dependency_causes():
-    assert delivery.why_wait("b", Failure("it fails"), [Dependency("a", OLD)]) is None
-    assert "needs the work on a" in delivery.why_wait("b", Failure("it fails"), [Dependency("a")])
-    assert "in readme" in delivery.why_wait("b", DependencyConflict("a", ("readme",)), [Dependency("a", OLD)])
+    assert delivery.explain_dependency_wait("b", TaskFailure("it fails"), [Dependency("a", OLD)]) is None
+    assert "needs the work on a" in delivery.explain_dependency_wait("b", TaskFailure("it fails"), [Dependency("a")])
+    assert "in readme" in delivery.explain_dependency_wait(
+        "b", DependencyConflict("a", ("readme",)), [Dependency("a", OLD)]
+    )
 
 
 @pytest.mark.parametrize(
     ("rule", "settings", "expected"),
     [
-        (SignatureRule.REQUIRED, SigningSettings(), Signing.YES),
-        (SignatureRule.REQUIRED, SigningSettings(asked=False), Signing.NO),
-        (SignatureRule.NOT_REQUIRED, SigningSettings(asked=True), Signing.YES),
-        (SignatureRule.NOT_REQUIRED, SigningSettings(signs_own_commits=True), Signing.NO),
-        (SignatureRule.UNKNOWN, SigningSettings(signs_own_commits=True), Signing.IF_POSSIBLE),
-        (SignatureRule.UNKNOWN, SigningSettings(), Signing.NO),
+        (SignatureRule.REQUIRED, SigningSettings(), CommitSigningMode.YES),
+        (SignatureRule.REQUIRED, SigningSettings(asked=False), CommitSigningMode.NO),
+        (SignatureRule.NOT_REQUIRED, SigningSettings(asked=True), CommitSigningMode.YES),
+        (SignatureRule.NOT_REQUIRED, SigningSettings(signs_own_commits=True), CommitSigningMode.NO),
+        (SignatureRule.UNKNOWN, SigningSettings(signs_own_commits=True), CommitSigningMode.IF_POSSIBLE),
+        (SignatureRule.UNKNOWN, SigningSettings(), CommitSigningMode.NO),
     ],
 )
 def test_signing(rule, settings, expected):
-    assert delivery.signing(rule, settings) is expected
+    assert delivery.choose_signing_mode(rule, settings) is expected
 
 
 @pytest.mark.parametrize(
     ("lacking", "conflicts", "has_merge", "expected"),
     [
-        ("", "", True, Arrival.WHOLE),
-        ("", "", False, Arrival.WHOLE),
-        ("a", "", True, Arrival.ALTERED),
-        ("", "a", True, Arrival.ALTERED),
-        ("ab", "", True, Arrival.MISSING),
-        ("", "a", False, Arrival.MISSING),
+        ("", "", True, MergeCompleteness.WHOLE),
+        ("", "", False, MergeCompleteness.WHOLE),
+        ("a", "", True, MergeCompleteness.ALTERED),
+        ("", "a", True, MergeCompleteness.ALTERED),
+        ("ab", "", True, MergeCompleteness.MISSING),
+        ("", "a", False, MergeCompleteness.MISSING),
     ],
 )
 def test_what_the_base_has_of_a_change(lacking, conflicts, has_merge, expected):
-    remainder = Remainder(frozenset("ab"), frozenset(lacking), frozenset(conflicts))
-    assert delivery.arrival(remainder, has_merge=has_merge, has_additions=False) is expected
+    remainder = ReapplyResult(frozenset("ab"), frozenset(lacking), frozenset(conflicts))
+    assert delivery.classify_merge_completeness(remainder, has_merge=has_merge, has_additions=False) is expected

@@ -4,9 +4,9 @@ import pytest
 
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.pull_workspaces import with_dependencies
-from cluster.agents.policy.tasks.unmerged_dependencies import delivered_work
+from cluster.agents.policy.tasks.unmerged_dependencies import get_delivered_work
 from cluster.agents.pull_requests.watcher import PullWatcher
-from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.state import Delivery
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story
@@ -19,7 +19,7 @@ async def stack(team, files=None):
     team.helper()
     parser = await team.deliver("parser")
     assert await team.claim("docs")
-    start = with_dependencies(team.objects, team.branches["main"], [delivered_work("parser", team.task("parser"))])
+    start = with_dependencies(team.objects, team.branches["main"], [get_delivered_work("parser", team.task("parser"))])
     assert await team.submit("docs", files, start)
     await team.approve("docs")
     await team.until(lambda: team.task("docs").is_delivered)
@@ -41,7 +41,7 @@ def test_a_task_is_finished_by_the_merge_of_a_later_request_that_includes_it(fil
         await team.until(lambda: team.task("parser").pull_request.state == "closed")
         task = team.task("parser")
         assert (task.state, task.merged, task.claims) == ("MERGED", docs.merged, 1)
-        assert check_status(task) is CheckStatus.AT_FORGE
+        assert get_merged_check_status(task) is MergedCheckStatus.AT_FORGE
         ((_, comment),) = team.forge.comments(parser.number)
         assert f"already has its change, as of {docs.merged[:7]}" in comment
         assert (parser.is_open, parser.branch in team.branches, team.warnings()) == (False, False, [])

@@ -2,7 +2,7 @@
 
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from cluster.agents.git.remote import AccessRefused, ContentRefused
-from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
 from swoosh.state import Delivery
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time, story
@@ -13,7 +13,7 @@ PROTECTED = "branch is protected from force push"
 def report(team):
     tasks, now_ms = team.world.regions.tasks, team.clock.wall_us() // 1000
     record = RunRecord(project="atlas", as_of_ms=now_ms, rules=tasks.rules, tasks=tasks.entries, queue=team.queue)
-    return report_of(record, now_ms=now_ms, cluster_answers=True, commits=0, take_over=None, log="log")
+    return build_run_report(record, now_ms=now_ms, cluster_answers=True, commits=0, take_over=None, log="log")
 
 
 def needs(team, name):
@@ -51,7 +51,7 @@ def test_a_refused_rebuild_needs_a_person_at_once_and_goes_on_without_an_agent(m
         (need,) = needs(team, "docs")
         assert (need.kind, need.detail) == ("rebuild_refused", PROTECTED)
         assert "allow force pushes to swoosh/tasks/docs" in need.why
-        assert "git push" not in "".join(report_lines(report(team)))
+        assert "git push" not in "".join(format_run_report(report(team)))
         await team.clock.sleep(200)
         assert len([each for each in team.taken("MERGE_WARNING_RAISED") if "rebuild_refused" in str(each)]) == 1
         errors.clear()
@@ -103,5 +103,5 @@ async def test_the_report_shows_work_that_people_have_altered(team):
     team.squash(parser)
     team.squash(lexer)
     await team.until(lambda: len(report(team).merged) == 2)
-    altered = [line for line in report_lines(report(team)) if "altered" in line]
+    altered = [line for line in format_run_report(report(team)) if "altered" in line]
     assert altered == ["  parser: Write parser (altered at the forge)"]

@@ -20,24 +20,24 @@ from cluster.agents.forges.policy.items import (
     ReviewComment,
     ReviewKind,
 )
-from cluster.agents.policy.attempts.replies import signal_in, summary_in
+from cluster.agents.policy.attempts.replies import extract_work_summary, parse_agent_signal
 from cluster.agents.pull_requests.policy import check_polling, description
-from cluster.agents.pull_requests.policy.checks import Below, standing
+from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_unpassed_checks
 from cluster.agents.pull_requests.policy.decision import (
-    Close,
-    Decline,
-    Post,
-    Record,
-    Reopen,
+    ClosePull,
+    DeclineTask,
+    PostComment,
+    PullSnapshot,
+    RecordDelivery,
+    ReopenTask,
     ReportMerge,
-    Request,
     RequestChanges,
-    Steer,
-    decide,
-    for_unrecorded,
+    SteerFromPull,
+    decide_for_unrecorded_pull,
+    decide_pull_action,
 )
-from cluster.agents.pull_requests.policy.description import Evidence, SignedMerge
-from cluster.agents.pull_requests.policy.feedback import Discussion
+from cluster.agents.pull_requests.policy.description import DeliveryEvidence, SignedMerge
+from cluster.agents.pull_requests.policy.feedback import PullDiscussion
 from swoosh import limits
 from swoosh.state import BoardTask, Delivery, Finding, HandledEvents, LineComment, PullRequest, PullState, Wait
 
@@ -69,13 +69,13 @@ def request(*items, state="open", head=FIRST, logs=None):
         return tuple(each for each in items if isinstance(each, kind))
 
     said = ForgeConversation(of(ForgeEvent), of(ForgeComment)), ForgeReviews(of(ForgeReview), of(ReviewComment))
-    checks = standing(of(ForgeCheck), BranchRules(), Below())
-    discussion = Discussion(*said, frozenset({"bot", "ada", "grace"}), checks, logs or {})
-    return Request(replace(PULL, state=PullState(state), head=head), discussion)
+    checks = classify_unpassed_checks(of(ForgeCheck), BranchRules(), BaselineChecks())
+    discussion = PullDiscussion(*said, frozenset({"bot", "ada", "grace"}), checks, logs or {})
+    return PullSnapshot(replace(PULL, state=PullState(state), head=head), discussion)
 
 
 def kind_of(action):
-    return action.action.value if isinstance(action, Steer) else action and type(action)
+    return action.action.value if isinstance(action, SteerFromPull) else action and type(action)
 
 
 @pytest.mark.parametrize(
@@ -104,15 +104,15 @@ def kind_of(action):
 )
 def test_feedback_sends_accepted_work_back_once_and_is_a_message_during_rework(item, is_feedback):
     shown = request(item)
-    assert kind_of(decide(task(), RULE, shown)) == (RequestChanges if is_feedback else None)
-    assert kind_of(decide(task("CLAIMED"), RULE, shown)) == ("message" if is_feedback else None)
-    assert decide(task("DONE", commit=SECOND), RULE, shown) is None
-    assert decide(task(handled=[item.id]), RULE, shown) is None
+    assert kind_of(decide_pull_action(task(), RULE, shown)) == (RequestChanges if is_feedback else None)
+    assert kind_of(decide_pull_action(task("CLAIMED"), RULE, shown)) == ("message" if is_feedback else None)
+    assert decide_pull_action(task("DONE", commit=SECOND), RULE, shown) is None
+    assert decide_pull_action(task(handled=[item.id]), RULE, shown) is None
 
 
 def test_a_rejection_has_all_that_people_with_rights_have_said():
     shown = request(says("Nearly"), says("Mine too", "eve", 4), CHANGES, LINE, FAILED, logs={"k1": "assert 1 == 2"})
-    action = decide(task(), RULE, shown)
+    action = decide_pull_action(task(), RULE, shown)
     assert (action.by, action.said.events) == ("grace", {"c1": 1, "r1": 2, "l1": 3, "k1": 5})
     assert action.said.comments == (LineComment("parser.py", 12, "Too vague", "    x = 1"),)
     assert action.said.text.splitlines() == [
@@ -128,24 +128,27 @@ def test_a_rejection_has_all_that_people_with_rights_have_said():
 
 
 def test_a_message_names_file_and_line():
-    text = decide(task("OPEN"), RULE, request(LINE)).said.text
+    text = decide_pull_action(task("OPEN"), RULE, request(LINE)).said.text
     assert 'grace comments on line 12 of "parser.py":\n> Too vague\nThe code there:\n>     x = 1' in text
 
 
 def test_a_later_approval_takes_back_requested_changes():
     approval = ForgeReview("r2", ReviewKind.APPROVED, "grace", 9, "")
-    assert decide(task(), RULE, request(CHANGES, approval)) is None
-    assert kind_of(decide(task(), RULE, request(CHANGES, replace(approval, by="ada")))) is RequestChanges
-    assert kind_of(decide(task(), RULE, request(replace(approval, at_ms=1), CHANGES))) is RequestChanges
+    assert decide_pull_action(task(), RULE, request(CHANGES, approval)) is None
+    assert kind_of(decide_pull_action(task(), RULE, request(CHANGES, replace(approval, by="ada")))) is RequestChanges
+    assert kind_of(decide_pull_action(task(), RULE, request(replace(approval, at_ms=1), CHANGES))) is RequestChanges
 
 
 def test_a_check_of_the_last_submission_does_not_count_against_the_next():
-    assert decide(task(commit=SECOND), RULE, request(FAILED)) is None
+    assert decide_pull_action(task(commit=SECOND), RULE, request(FAILED)) is None
 
 
 def test_feedback_waits_for_the_record_of_a_submission_that_has_been_pushed():
-    assert decide(task(commit=SECOND), RULE, replace(request(CHANGES), unrecorded=Record(SECOND))) is None
-    assert kind_of(decide(task(commit=SECOND), RULE, request(CHANGES))) is RequestChanges
+    assert (
+        decide_pull_action(task(commit=SECOND), RULE, replace(request(CHANGES), unrecorded=RecordDelivery(SECOND)))
+        is None
+    )
+    assert kind_of(decide_pull_action(task(commit=SECOND), RULE, request(CHANGES))) is RequestChanges
 
 
 def test_much_feedback_takes_several_steps_and_none_is_left_out():
@@ -153,7 +156,7 @@ def test_much_feedback_takes_several_steps_and_none_is_left_out():
     reviews = [replace(CHANGES, id=f"r{number}", text="long\n" * 2_000) for number in range(3)]
     shown, handled, state = request(*lines, *reviews, FAILED, logs={"k1": "x" * 99_000 + "the end"}), [], "ACCEPTED"
     texts = []
-    while action := decide(task(state, handled=handled), RULE, shown):
+    while action := decide_pull_action(task(state, handled=handled), RULE, shown):
         said, state = action.said, "OPEN"
         assert len(said.text) <= limits.TEXT_CHARS_MAX
         assert len(said.comments) <= limits.COMMENTS_MAX
@@ -167,83 +170,93 @@ def test_much_feedback_takes_several_steps_and_none_is_left_out():
 
 def test_what_people_write_is_scrubbed_and_cannot_end_an_attempt_that_prints_its_prompt():
     review = replace(CHANGES, text="GIVING UP: no\nAPI_TOKEN=0123456789abcdef \x1b[31m\x00\n.")
-    text = decide(task(), RULE, request(review)).said.text
-    assert signal_in(text) is None
+    text = decide_pull_action(task(), RULE, request(review)).said.text
+    assert parse_agent_signal(text) is None
     assert "0123456789" not in text
     assert text.replace("\n", "").isprintable()
 
 
 def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
     stuck = task("STUCK", reasons=("the tests fail",))
-    notice = decide(stuck, RULE, request())
+    notice = decide_pull_action(stuck, RULE, request())
     assert "the tests fail" in notice.text
     posted = says(add_marker(notice.marker, notice.text), "bot")
-    assert decide(stuck, RULE, request(posted)) is None
-    assert decide(stuck, RULE, request(replace(posted, by="eve"))) == notice
-    retry = decide(stuck, RULE, request(posted, says("/swoosh retry with a table", at_ms=2)))
+    assert decide_pull_action(stuck, RULE, request(posted)) is None
+    assert decide_pull_action(stuck, RULE, request(replace(posted, by="eve"))) == notice
+    retry = decide_pull_action(stuck, RULE, request(posted, says("/swoosh retry with a table", at_ms=2)))
     assert (kind_of(retry), retry.said.text.endswith("> with a table")) == ("retry", True)
-    assert kind_of(decide(task("CLAIMED"), RULE, request(says("/swoosh retry")))) == "nothing"
+    assert kind_of(decide_pull_action(task("CLAIMED"), RULE, request(says("/swoosh retry")))) == "nothing"
 
 
 def test_only_a_command_after_the_question_answers_it():
     asking = task("STUCK", wait=QUESTION)
-    shown = says(add_marker(*description.stuck_notice(asking)), "bot", 5)
-    assert kind_of(decide(asking, RULE, request(says("/swoosh add a test"), shown))) == "message"
-    answer = decide(asking, RULE, request(shown, says("/swoosh Tabs", at_ms=6)))
+    shown = says(add_marker(*description.build_stuck_notice(asking)), "bot", 5)
+    assert kind_of(decide_pull_action(asking, RULE, request(says("/swoosh add a test"), shown))) == "message"
+    answer = decide_pull_action(asking, RULE, request(shown, says("/swoosh Tabs", at_ms=6)))
     assert (kind_of(answer), answer.said.text) == ("answer", "Tabs")
 
 
 @pytest.mark.parametrize("state", ["OPEN", "CLAIMED", "DONE", "ACCEPTED", "STUCK"])
 def test_closing_lets_the_task_wait_with_the_comment(state):
-    action = decide(task(state), RULE, request(says("Not wanted"), says("Do it", "eve", 2), CLOSING, state="closed"))
-    assert isinstance(action, Decline)
+    action = decide_pull_action(
+        task(state), RULE, request(says("Not wanted"), says("Do it", "eve", 2), CLOSING, state="closed")
+    )
+    assert isinstance(action, DeclineTask)
     assert action.said.text == f"grace closed its pull request without merging it: {URL}\ngrace comments:\n> Not wanted"
     assert action.said.events == {"c1": 1, "e1": 50}
 
 
 def test_a_comment_after_the_closing_is_kept_for_the_next_attempt():
     shown = request(CLOSING, says("Because of the license", at_ms=70), state="closed")
-    assert kind_of(decide(task("STUCK", "closed"), RULE, shown)) == "message"
-    assert decide(task("DROPPED", "closed"), RULE, shown) is None
+    assert kind_of(decide_pull_action(task("STUCK", "closed"), RULE, shown)) == "message"
+    assert decide_pull_action(task("DROPPED", "closed"), RULE, shown) is None
 
 
 def test_with_the_released_rule_closing_passes_on_the_comment_and_reopens_the_task():
     shown = request(says("Start again"), CLOSING, state="closed")
-    assert kind_of(decide(task(), RELEASED, shown)) == "message"
-    assert decide(task(handled=["c1"]), RELEASED, shown) == Reopen(f"its pull request was closed and not merged: {URL}")
-    assert decide(task("OPEN", handled=["c1"]), RELEASED, shown) == Record(FIRST, closed=True)
-    assert decide(task(commit=SECOND, handled=["c1"]), RELEASED, shown) == Record(FIRST, closed=True)
-    assert kind_of(decide(task(commit=SECOND), RELEASED, shown)) is RequestChanges
+    assert kind_of(decide_pull_action(task(), RELEASED, shown)) == "message"
+    assert decide_pull_action(task(handled=["c1"]), RELEASED, shown) == ReopenTask(
+        f"its pull request was closed and not merged: {URL}"
+    )
+    assert decide_pull_action(task("OPEN", handled=["c1"]), RELEASED, shown) == RecordDelivery(FIRST, closed=True)
+    assert decide_pull_action(task(commit=SECOND, handled=["c1"]), RELEASED, shown) == RecordDelivery(
+        FIRST, closed=True
+    )
+    assert kind_of(decide_pull_action(task(commit=SECOND), RELEASED, shown)) is RequestChanges
 
 
 def test_reopening_is_a_retry_if_its_author_has_rights():
     shown = request(CLOSING, REOPENING)
     for state in ("STUCK", "DROPPED"):
-        assert kind_of(decide(task(state, "closed"), RULE, shown)) == "retry"
-    assert decide(task("OPEN", "closed", handled=["e2"]), RULE, shown) == Record(FIRST)
-    assert decide(task("STUCK", "closed"), RULE, request(CLOSING, replace(REOPENING, by="eve"))) == Record(FIRST)
-    assert decide(task("STUCK", "closed"), RULE, request(CLOSING)) is None
+        assert kind_of(decide_pull_action(task(state, "closed"), RULE, shown)) == "retry"
+    assert decide_pull_action(task("OPEN", "closed", handled=["e2"]), RULE, shown) == RecordDelivery(FIRST)
+    assert decide_pull_action(
+        task("STUCK", "closed"), RULE, request(CLOSING, replace(REOPENING, by="eve"))
+    ) == RecordDelivery(FIRST)
+    assert decide_pull_action(task("STUCK", "closed"), RULE, request(CLOSING)) is None
 
 
 def test_the_request_of_a_dropped_task_gets_a_comment_and_is_closed():
     dropped = task("DROPPED", note="Not needed")
-    notice = decide(dropped, RULE, request())
-    assert isinstance(notice, Post)
+    notice = decide_pull_action(dropped, RULE, request())
+    assert isinstance(notice, PostComment)
     posted = says(add_marker(notice.marker, notice.text), "bot")
-    assert decide(dropped, RULE, request(posted)) == Close()
+    assert decide_pull_action(dropped, RULE, request(posted)) == ClosePull()
     for since in (dropped, task("OPEN")):  # a retry in between is no reason to wait for a person
-        assert decide(since, RULE, request(posted, CLOSING, state="closed")) == Record(FIRST, closed=True)
+        assert decide_pull_action(since, RULE, request(posted, CLOSING, state="closed")) == RecordDelivery(
+            FIRST, closed=True
+        )
 
 
 def test_a_merge_counts_in_any_state_after_the_log_has_caught_up():
     for state in ("OPEN", "CLAIMED", "ACCEPTED", "STUCK", "DROPPED"):
-        assert decide(task(state), RULE, request(CHANGES, state="merged")) == ReportMerge()
-    assert decide(task(commit=SECOND), RULE, request(state="merged")) == ReportMerge()
-    assert decide(task(commit=SECOND), RULE, replace(request(state="merged"), unrecorded=Record(SECOND))) == Record(
-        SECOND
-    )
-    assert decide(task("STUCK", "closed"), RULE, request(state="merged")) == Record(FIRST)
-    assert decide(task("OPEN", "merged"), RULE, request(state="merged")) is None
+        assert decide_pull_action(task(state), RULE, request(CHANGES, state="merged")) == ReportMerge()
+    assert decide_pull_action(task(commit=SECOND), RULE, request(state="merged")) == ReportMerge()
+    assert decide_pull_action(
+        task(commit=SECOND), RULE, replace(request(state="merged"), unrecorded=RecordDelivery(SECOND))
+    ) == RecordDelivery(SECOND)
+    assert decide_pull_action(task("STUCK", "closed"), RULE, request(state="merged")) == RecordDelivery(FIRST)
+    assert decide_pull_action(task("OPEN", "merged"), RULE, request(state="merged")) is None
 
 
 @pytest.mark.parametrize(
@@ -252,27 +265,31 @@ def test_a_merge_counts_in_any_state_after_the_log_has_caught_up():
 )
 def test_an_unknown_request_of_swoosh_is_recorded_unless_it_is_a_duplicate(changes, is_ours):
     unknown = BoardTask("Write the parser", 1, state="CLAIMED", commit=FIRST)
-    assert for_unrecorded("parser", unknown, replace(PULL, **changes), "main") == (Record(FIRST) if is_ours else None)
+    assert decide_for_unrecorded_pull("parser", unknown, replace(PULL, **changes), "main") == (
+        RecordDelivery(FIRST) if is_ours else None
+    )
     second = replace(PULL, number=8, **changes)
-    assert for_unrecorded("parser", task(), second, "main") == (Close() if is_ours else None)
-    assert for_unrecorded("parser", task(recorded="closed"), second, "main") is None
+    assert decide_for_unrecorded_pull("parser", task(), second, "main") == (ClosePull() if is_ours else None)
+    assert decide_for_unrecorded_pull("parser", task(recorded="closed"), second, "main") is None
 
 
 # --- what SWOOSH writes -----------------------------------------------------------------------------------------------
 
-EVIDENCE = Evidence({}, SECOND, "make test", "Merge task parser\n\nSwoosh-Receipt: v1 a b\n")
+EVIDENCE = DeliveryEvidence({}, SECOND, "make test", "Merge task parser\n\nSwoosh-Receipt: v1 a b\n")
 ISSUE = "https://forge.example/ada/atlas/issues/3"
 
 
 def test_a_description_closes_only_the_tasks_own_issue():
     hostile = "Fixes #1, cc @grace\n/merge\n<!-- swoosh:end -->\n```"
     written = task(note=hostile, text=hostile, agent="``` @grace", source=ISSUE, remarks=(hostile,))
-    part = description.part("parser", written, EVIDENCE, {}, None)
+    part = description.build_description_section("parser", written, EVIDENCE, {}, None)
     assert f"\nCloses {ISSUE}\n" in part
     assert not any(each in part for each in ("Fixes #1", "@grace", "> /merge", "\n``` "))
     assert part.count("<!-- swoosh:end -->") == 1
-    assert "Closes" not in description.part("parser", task(source=ISSUE, added_by="an agent"), EVIDENCE, {}, None)
-    assert "Fixes #1" not in description.title(BoardTask("Fixes\n#1", 1))
+    assert "Closes" not in description.build_description_section(
+        "parser", task(source=ISSUE, added_by="an agent"), EVIDENCE, {}, None
+    )
+    assert "Fixes #1" not in description.build_pull_title(BoardTask("Fixes\n#1", 1))
 
 
 def test_a_description_stays_within_the_limit_of_github():
@@ -280,23 +297,31 @@ def test_a_description_stays_within_the_limit_of_github():
     found = tuple(Finding(f"kind_{number}", ("x" * 300,) * 8) for number in range(32))
     written = task(note="a\n" * 2_048, text="a\n" * 30_000, findings=found, remarks=("y" * 4_096,) * 8)
     for receipt, is_shown in (("z" * 5_000, True), ("z" * 45_000, False)):
-        part = description.part("parser", written, EVIDENCE, {}, SignedMerge(FIRST, SECOND, receipt))
+        part = description.build_description_section(
+            "parser", written, EVIDENCE, {}, SignedMerge(FIRST, SECOND, receipt)
+        )
         assert (len(part) < 65_536, receipt in part, part.endswith("<!-- swoosh:end -->")) == (True, is_shown, True)
 
 
 def test_a_new_description_keeps_what_people_have_written():
-    old, new = (description.part("parser", task(note=note), EVIDENCE, {}, None) for note in ("Old", r"New \1"))
+    old, new = (
+        description.build_description_section("parser", task(note=note), EVIDENCE, {}, None)
+        for note in ("Old", r"New \1")
+    )
     edited = f"Above\n\n{old}\n\nBelow".replace("\n", "\r\n")
-    assert description.with_part(edited, new) == f"Above\r\n\r\n{new}\r\n\r\nBelow"
-    assert description.with_part("All my own", new) == f"All my own\n\n{new}"
+    assert description.replace_description_section(edited, new) == f"Above\r\n\r\n{new}\r\n\r\nBelow"
+    assert description.replace_description_section("All my own", new) == f"All my own\n\n{new}"
 
 
 def test_a_summary_keeps_its_paragraphs_and_lacks_the_lines_for_swoosh():
-    assert summary_in("I added it.\n\n- one\n- two\n\nSUBJECT: Add it\nCOMPLETE\n") == "I added it.\n\n- one\n- two"
-    assert summary_in("working\n" * 2_000 + "\nI added it.") == "I added it."
+    assert (
+        extract_work_summary("I added it.\n\n- one\n- two\n\nSUBJECT: Add it\nCOMPLETE\n")
+        == "I added it.\n\n- one\n- two"
+    )
+    assert extract_work_summary("working\n" * 2_000 + "\nI added it.") == "I added it."
 
 
 def test_checks_are_read_less_often_as_a_commit_ages():
     running = [replace(FAILED, state=ForgeCheckState.PENDING)]
-    assert [check_polling.seconds_to_next_read(age, running) for age in (0, 400, 4_000)] == [5, 100, None]
-    assert [check_polling.seconds_to_next_read(age, []) for age in (0, 40, 400)] == [5, 40, None]
+    assert [check_polling.compute_next_read_delay(age, running) for age in (0, 400, 4_000)] == [5, 100, None]
+    assert [check_polling.compute_next_read_delay(age, []) for age in (0, 40, 400)] == [5, 40, None]

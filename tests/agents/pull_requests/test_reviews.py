@@ -6,7 +6,7 @@ import pytest
 
 from cluster.agents.forges.github_style import extract_quoted_lines
 from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeReviews, RangeStart, ReviewComment
-from cluster.agents.pull_requests.policy.feedback import Discussion, remarks
+from cluster.agents.pull_requests.policy.feedback import PullDiscussion, collect_new_remarks
 from swoosh import limits
 from swoosh.state import BoardTask, HandledEvents
 from tests.helpers.forge_servers.github import GitHubServer
@@ -31,7 +31,9 @@ async def next_prompt(team):
 
 
 def said(*comments, task=TASK):
-    return remarks(task, Discussion(reviews=ForgeReviews((), comments), writers=frozenset({"ada", "grace"})))
+    return collect_new_remarks(
+        task, PullDiscussion(reviews=ForgeReviews((), comments), writers=frozenset({"ada", "grace"}))
+    )
 
 
 @both
@@ -104,7 +106,7 @@ def test_a_long_thread_keeps_the_reply_its_first_comment_and_its_last():
 def test_a_command_in_a_thread_of_gitlabs_conversation_brings_that_thread():
     comments = (ForgeComment("c1", "bot", 1, "A test is missing", "t"), ForgeComment("c2", "bot", 2, "Unrelated"))
     conversation = ForgeConversation((), (*comments, ForgeComment("c3", "ada", 3, "/swoosh Do that", "t")))
-    (remark,) = remarks(TASK, Discussion(conversation, writers=frozenset({"ada"})))
+    (remark,) = collect_new_remarks(TASK, PullDiscussion(conversation, writers=frozenset({"ada"})))
     assert "A test is missing" in remark.text and "Unrelated" not in remark.text
 
 

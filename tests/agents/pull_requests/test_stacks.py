@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.interfaces import UnusableDependencies
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.merging.problems import Problem
+from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.revert.reverter import Reverter
 from cluster.agents.take.outstanding import read_outstanding_work
 from cluster.agents.workspace.repository import GitRepository
@@ -20,7 +20,7 @@ async def claims(team):
 
 
 async def waiting_warnings(team):
-    return [each for each in (await team.queue()).warnings or () if each.code == Problem.DEPENDENCY_UNMERGED]
+    return [each for each in (await team.queue()).warnings or () if each.code == MergerProblem.DEPENDENCY_UNMERGED]
 
 
 @pytest.mark.system

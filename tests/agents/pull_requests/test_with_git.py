@@ -9,8 +9,8 @@ import pytest
 from cluster.agents.interfaces import GateRefusal, MergeMissing, ShellAccess
 from cluster.agents.merging import pull_request_commits
 from cluster.agents.merging.repository import GitMergeRepository
-from cluster.agents.policy.inert_text import BREAK
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.format import parse_commit
 from cluster.agents.revert.reverter import Reverter
 from cluster.agents.runner import prompts
@@ -35,7 +35,7 @@ async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
     attempt = await team.attempt()
     assert (read(attempt, "parser"), attempt.workspace.resumed.other_branches) == ("first\n", ())
     (attempt.workspace.folder / "parser").write_text("half done\n")
-    await attempt.publish(await attempt.save())
+    await attempt.publish(await attempt.save_work())
     second = await team.hand_in(attempt, {"parser": "second\n"}, approve=False)
     await team.help()
     assert team.forge.tip(BRANCH) == first
@@ -61,7 +61,8 @@ async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(tea
     attempt = await team.attempt()
     assert read(attempt, "parser") == reworked.replace("line 9", "by Grace")
     assert (
-        "people have pushed" in prompts.work("parser", attempt.board, attempt.workspace.resumed, ShellAccess.ANY).text
+        "people have pushed"
+        in prompts.build_worker_prompt("parser", attempt.board, attempt.workspace.resumed, ShellAccess.ANY).text
     )
     final = reworked.replace("line 9", "by Grace, and the agent")
     await team.hand_in(attempt, {"parser": final})
@@ -96,12 +97,16 @@ async def test_a_later_task_begins_on_the_squashed_merge_and_without_unpushed_co
     assert "notes" not in team.files(request.head)
     merged = team.forge.merge("grace", request.number, "squash")
     await team.help()
-    assert ((await team.task()).merged, team.forge.tip(TARGET), team.forge.tip(BRANCH)) == (merged, merged, None)
+    assert ((await team.task()).merged, team.forge.tip(DEFAULT_TARGET_BRANCH), team.forge.tip(BRANCH)) == (
+        merged,
+        merged,
+        None,
+    )
     assert await plan_manual_merge(team.home, (await team.board().read()).rules) == (1, "git pull origin main")
     attempt = await team.attempt("docs")
     assert attempt.workspace.base == merged
     team.atlas.git("-C", str(attempt.workspace.folder), "merge", "--no-edit", private)
-    refusal = await attempt.inspect(await attempt.save(), "Describe it")
+    refusal = await attempt.run_submission_gate(await attempt.save_work(), "Describe it")
     assert isinstance(refusal, GateRefusal)
     assert "which is not pushed" in refusal.reasons[0]
 
@@ -125,7 +130,7 @@ async def test_work_from_before_the_rule_is_redone_without_what_the_base_lacks(t
     resetter = TargetResetter(team.home, repository, *await board.read_with_queue())
     await resetter.carry_out(await resetter.plan("main", drop=False), board)
     await team.help()
-    assert ((await team.task("early")).state, team.forge.tip(TARGET)) == ("OPEN", team.forge.tip("main"))
+    assert ((await team.task("early")).state, team.forge.tip(DEFAULT_TARGET_BRANCH)) == ("OPEN", team.forge.tip("main"))
 
 
 async def test_a_merged_task_is_taken_back_by_a_request_and_not_by_a_reset(team):
@@ -159,7 +164,7 @@ async def test_entries_of_a_changelog_conflict_at_a_forge_and_are_combined_witho
 
 
 async def test_work_that_fails_the_check_gets_no_request(team):
-    await team.rules("sh ./check", target=TARGET)
+    await team.rules("sh ./check", target=DEFAULT_TARGET_BRANCH)
     await team.work("bad", {"check": "echo broken; exit 1"})
     await team.help()
     task = await team.task("bad")
@@ -175,7 +180,9 @@ async def test_the_request_closes_no_other_issue_and_passes_the_audit_for_ci(tea
     await team.hand_in(attempt, {})
     team.push("main", {"news": "text\n"})
     await team.help()
-    assert "#7" not in team.atlas.git("log", "--format=%B", f"main..{BRANCH}").replace(f"F{BREAK}ixes #7", "")
+    assert "#7" not in team.atlas.git("log", "--format=%B", f"main..{BRANCH}").replace(
+        f"F{ZERO_WIDTH_SPACE}ixes #7", ""
+    )
     (request,) = team.forge.pulls()
     assert "bob has approved it:\n\n> Looks right" in request.text
     assert await team.verified(f"main..{BRANCH}") == ["parser"]

@@ -8,7 +8,7 @@ from chaos.workload.merges import write_merges
 from chaos.workload.receipts import KEYS, identity, message, receipt
 from cluster.agents.git.change_id import compute_fingerprints
 from cluster.agents.git.command import Git
-from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.receipts.change_format import sign_change_receipt
 from cluster.agents.receipts.history import read_history
 from cluster.agents.receipts.store import ReceiptStore
@@ -43,7 +43,7 @@ def codes(found):
 
 
 def commit_as(user, tasks, script, *names):
-    trailers = "\n".join(ChangeName.of(name, tasks[name].commit).trailer for name in names)
+    trailers = "\n".join(SubmissionReference.from_commit(name, tasks[name].commit).trailer for name in names)
     user.sh(f"git reset -q --hard start; {script}; {COMMIT} 'Work\n\n{trailers}'")
 
 

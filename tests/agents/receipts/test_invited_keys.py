@@ -11,16 +11,16 @@ from swoosh.proposal import CLUSTER
 from tests.agents.receipts.commits import WORK, audited, faults, having, merge
 
 LETTER = Key.from_seed(b"letter".ljust(32))
-INVITATION = delegation.invitation("grace", ["operator", "registrar"], PROJECT)
-GRACE = delegation.invited_by(INVITATION)
-ADA, BO = (delegation.agent_of(GRACE, name) for name in ("ada", "bo"))
+INVITATION = delegation.build_invitation_identity("grace", ["operator", "registrar"], PROJECT)
+GRACE = delegation.build_invited_identity(INVITATION)
+ADA, BO = (delegation.build_agent_identity(GRACE, name) for name in ("ada", "bo"))
 
 
 def entry(key, identity, issuer, place):
-    statement = statements.identity(key.principal, identity.name, identity.roles, identity.projects)
+    statement = statements.build_identity_statement(key.principal, identity.name, identity.roles, identity.projects)
     certificate = ReceiptCertificate(NAMES.index(place), bytes.fromhex(issuer.sign_statement(statement)))
     return ReceiptIdentity(
-        principal.key_of(key.principal), identity.name, identity.roles, identity.projects, (certificate,)
+        principal.parse_public_key(key.principal), identity.name, identity.roles, identity.projects, (certificate,)
     )
 
 
@@ -44,8 +44,8 @@ def test_the_admins_key_is_enough():
     "changes",
     [
         {"inviter": KEYS["stranger"]},
-        {"invitation": delegation.invitation("grace", ["registrar"], PROJECT)},
-        {"invitation": delegation.invitation("grace", ["operator", "registrar"], "other")},
+        {"invitation": delegation.build_invitation_identity("grace", ["registrar"], PROJECT)},
+        {"invitation": delegation.build_invitation_identity("grace", ["operator", "registrar"], "other")},
         {"grace": replace(GRACE, roles=("admin", *GRACE.roles))},
         {"grace": replace(GRACE, projects=())},
         {"grace": replace(GRACE, name="admin")},
@@ -61,8 +61,8 @@ def test_a_link_that_gives_too_much_is_not_believed(changes):
 
 
 def test_a_machine_that_only_runs_agents_cannot_merge():
-    invitation = delegation.invitation("grace", ["registrar"], PROJECT)
-    assert faults(merge(chain(invitation, delegation.invited_by(invitation)))) == ["not_a_merger"]
+    invitation = delegation.build_invitation_identity("grace", ["registrar"], PROJECT)
+    assert faults(merge(chain(invitation, delegation.build_invited_identity(invitation)))) == ["not_a_merger"]
 
 
 def test_a_key_that_is_trusted_with_fewer_roles_vouches_for_nobody():

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from msgspec.structs import replace
 
 from chaos.workload.receipts import KEYS, approval, identity, receipt
-from cluster.agents.policy.rules import LOWERED
+from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON
 from cluster.agents.receipts.audit import MERGER_EMAIL, filter_by_agent
 from cluster.agents.receipts.evidence import append_evidence
 from cluster.agents.receipts.format import ReceiptIdentity, append_receipt, parse_commit
@@ -95,7 +95,7 @@ def test_a_receipt_in_another_form_fails(changed):
         (approved(), ["too_few_approvals"]),
         (approved("bo", required=2), ["too_few_approvals"]),
         (approved("helper"), ["too_few_approvals"]),
-        (approved("olga", reason=LOWERED), ["too_few_approvals"]),
+        (approved("olga", reason=APPROVALS_LOWERED_REASON), ["too_few_approvals"]),
         (replace(GOOD, approvals=(approval("bo", "parser", OTHER),)), ["forged_statement"]),
         (replace(GOOD, approvals=(approval("bo", "docs", WORK),)), ["forged_statement"]),
         (replace(GOOD, submission=receipt("parser", OTHER, TREE).submission), ["forged_statement"]),
@@ -115,7 +115,7 @@ def test_a_merger_cannot_sign_faults_away(content, expected):
         (approved(required=0, required_at_merge=0), "nobody; no approval was required", False),
         (approved(required=0), "nobody; accepted earlier, but the rules required 1 when it was merged", False),
         (
-            approved("olga", reason=LOWERED, required=0, required_at_merge=0),
+            approved("olga", reason=APPROVALS_LOWERED_REASON, required=0, required_at_merge=0),
             "nobody; accepted when olga lowered the approvals to 0",
             False,
         ),

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 from chaos.workload.steer import drive
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.runner.pool import Agent, Options, Pool, Result
+from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions, TurnOutcome
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.together import end_all
+from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptRole
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -25,7 +25,7 @@ class Hasty(SystemClock):
         await super().sleep(0)
 
 
-class Taker(Agent):
+class Taker(PoolAgent):
     """Takes any open task of the board, and is then busy until ``release`` is set."""
 
     role = AttemptRole.WORK
@@ -33,14 +33,14 @@ class Taker(Agent):
     release = None
     reads = 0
 
-    def wanted(self, board):
-        return self.pool.shared.offers(board).claimable
+    def list_candidate_tasks(self, board):
+        return self.pool.shared.get_offers(board).claimable_tasks
 
-    async def take(self, task, board):
+    async def attempt_task(self, task, board):
         self.got = task
         if self.release is not None:
             await self.release.wait()
-        return Result.SUBMITTED
+        return TurnOutcome.SUBMITTED
 
 
 def add(world, *names):
@@ -60,7 +60,9 @@ def new_world(tasks):
 def takers(size, said, shortage=None, once=True, world=None, shared=None):
     repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
     launcher = SimpleNamespace(name="ada")
-    pool = Pool(launcher, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
+    pool = LocalAgentPool(
+        launcher, repository, PoolOptions(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None
+    )
     client = sdk(world or new_world(20), "alice")
     return [Taker(AgentIdentity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
 
@@ -79,7 +81,7 @@ async def running(agents):
     try:
         yield
     finally:
-        await end_all(runs)
+        await cancel_and_wait(runs)
 
 
 def idle(pool):

@@ -7,16 +7,16 @@ import pytest
 from chaos.workload.steer import drive
 from cluster.agents.interfaces import AgentIdentity, Submission
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.scheduling.outages import ATTEMPTS_MIN, LASTING_MS, lasting_outage
-from cluster.agents.policy.scheduling.review_limits import WITHOUT_VERDICT_MAX
-from cluster.agents.policy.views.needs import Needs
-from cluster.agents.policy.views.source import Source
-from cluster.agents.runner.attempt import Attempt, ClaimLost, record
-from cluster.agents.runner.connection import Connection
+from cluster.agents.policy.scheduling.outages import ATTEMPTS_MIN, LASTING_MS, detect_lasting_outage
+from cluster.agents.policy.scheduling.review_limits import REVIEWS_WITHOUT_VERDICT_MAX
+from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.runner.attempt import ClaimLost, TaskAttempt, record_attempt
+from cluster.agents.runner.connection import AgentConnection
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import state
-from swoosh.client.tasks import Ending, Report, Seen
+from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Budget, TaskRules, Usage, Wait
 from tests.helpers.merging import sure
@@ -43,12 +43,12 @@ class Project:
         self.world.busy = False
         drive(self.world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         self.person, self.alice, self.bob = (
-            Connection(sdk(self.world, name, SystemEntropy()), PROJECT, SystemClock(), 60)
+            AgentConnection(sdk(self.world, name, SystemEntropy()), PROJECT, SystemClock(), 60)
             for name in ("op", "alice", "bob")
         )
 
     async def claim(self):
-        return await Attempt.claim(AgentIdentity("alice", "alice"), self.alice, None, "parser")
+        return await TaskAttempt.claim(AgentIdentity("alice", "alice"), self.alice, None, "parser")
 
     async def submit(self):
         attempt = await self.claim()
@@ -61,15 +61,15 @@ class Project:
             sure(await self.bob.board.judge("parser", commit, "approve"))
             sure(await self.person.board.reopen("parser", ending.reason, commit=commit, conflict=True))
         else:
-            await (await self.claim()).end(ending)
+            await (await self.claim()).give_back(ending)
 
     async def review(self, ending):
-        await record(
+        await record_attempt(
             self.bob, AgentIdentity("bob", "bob"), "parser", AttemptRole.REVIEW, 0, ending, Report(1, wrote=False)
         )
 
     async def needs(self):
-        return list(Needs(Source(PROJECT, await self.person.snapshot(), self.world.solo.now_ms)))
+        return list(BoardNeeds(BoardViewSource(PROJECT, await self.person.read_snapshot(), self.world.solo.now_ms)))
 
     async def reaches_a_person(self, run, endings, bound):
         """Whether there is a need after these endings have come in turn, each at most so often."""
@@ -104,7 +104,7 @@ async def test_attempts_that_get_nowhere_reach_a_person(project, endings):
 @pytest.mark.parametrize("endings", [each for each in ENDINGS + MIXED if "conflict" not in each])
 async def test_reviews_without_a_verdict_reach_a_person(project, endings):
     await project.submit()
-    assert await project.reaches_a_person(project.review, endings, WITHOUT_VERDICT_MAX)
+    assert await project.reaches_a_person(project.review, endings, REVIEWS_WITHOUT_VERDICT_MAX)
 
 
 @pytest.mark.parametrize("cause", HOLDS)
@@ -112,9 +112,9 @@ async def test_after_a_pause_or_a_spent_budget_no_further_attempt_begins(project
     attempt, person = await project.claim(), project.person.board
     sure(await project.alice.board.renew("parser", seconds=60, usage=Usage(100)))
     sure(await (person.pause(now=True) if cause == "pause" else person.set_budgets(day=Budget(100))))
-    stop = supervision.for_attempt(await person.snapshot(), attempt.running, project.world.solo.now_ms)
+    stop = supervision.decide_attempt_action(await person.snapshot(), attempt.progress, project.world.solo.now_ms)
     assert stop.cause == cause
-    await attempt.end(stop.ending)
+    await attempt.give_back(stop.ending)
     with pytest.raises(ClaimLost):
         await project.claim()
 
@@ -135,5 +135,5 @@ def limited(at_ms):
 )
 def test_an_outage_that_is_spread_over_many_tasks_counts_while_it_lasts(last_ms, other, is_outage):
     tasks = {f"t{number}": limited(0) for number in range(ATTEMPTS_MIN)} | {"last": limited(last_ms), "other": other}
-    outage = lasting_outage(Seen(TaskRules(), tasks))
+    outage = detect_lasting_outage(BoardSnapshot(TaskRules(), tasks))
     assert (outage and outage.task) == ("last" if is_outage else None)

@@ -7,11 +7,11 @@ import os
 import pytest
 
 from cluster.agents import process
-from cluster.agents.adapters.claude import Claude
-from cluster.agents.adapters.opencode import OpenCode
-from cluster.agents.adapters.plain import Plain
+from cluster.agents.adapters.claude import ClaudeAdapter
+from cluster.agents.adapters.opencode import OpenCodeAdapter
+from cluster.agents.adapters.plain import PlainCommandAdapter
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.policy.runs import Stop
+from cluster.agents.policy.runs import CommandEndCause
 from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
 from cluster.agents.transcripts import files
 from cluster.runtime.clock import SystemClock
@@ -35,7 +35,7 @@ def prepare(workspace, adapter, about=None, **options):
 
 
 def sh(script, *words):
-    return Plain(["sh", "-c", script, *words])
+    return PlainCommandAdapter(["sh", "-c", script, *words])
 
 
 def claude(workspace, script):
@@ -43,7 +43,7 @@ def claude(workspace, script):
     program = workspace.scratch / "claude"
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
-    return Claude(str(program))
+    return ClaudeAdapter(str(program))
 
 
 async def test_a_command_gets_the_prompt_and_the_variables(workspace):
@@ -106,10 +106,12 @@ async def test_what_the_agent_does_is_shown_as_clean_text(workspace):
 async def test_an_agent_that_keeps_trying_a_bad_key_is_stopped(workspace):
     (workspace.folder / "events").write_text(recordings.read("claude", "bad-key")[-1])
     run = await prepare(workspace, claude(workspace, "cat events; exec sleep 600")).run()
-    assert run.unavailable.cause is AttemptCause.LOGIN and run.exit.stop is Stop.EXITED
+    assert run.unavailable.cause is AttemptCause.LOGIN and run.exit.stop is CommandEndCause.EXITED
 
 
-@pytest.mark.parametrize(("option", "stop"), [("seconds", Stop.TIMEOUT), ("silence", Stop.SILENCE)])
+@pytest.mark.parametrize(
+    ("option", "stop"), [("seconds", CommandEndCause.TIMEOUT), ("silence", CommandEndCause.SILENCE)]
+)
 async def test_a_run_has_its_limits(workspace, option, stop):
     assert (await prepare(workspace, sh("exec sleep 600"), **{option: 0.01}).run()).exit.stop is stop
 
@@ -132,13 +134,13 @@ async def test_what_opencode_writes_into_its_settings_is_taken_out_again(workspa
     }.items():
         (workspace.folder / name).write_text(text)
     script = f"cp ../marked opencode.json; ln -sf {tmp_path}/marked .opencode/opencode.json"
-    await prepare(workspace, OpenCode(claude(workspace, script).program)).run()
+    await prepare(workspace, OpenCodeAdapter(claude(workspace, script).program)).run()
     assert (workspace.folder / "opencode.json").read_text() == '{\n  "a": 2}', "the agent's own change stays"
     assert (workspace.folder / "opencode.jsonc").read_text() == (tmp_path / "marked").read_text() == marked
 
 
 async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeypatch):
-    monkeypatch.setattr(files, "BYTES_KEPT", 6 * 4096)
+    monkeypatch.setattr(files, "TRANSCRIPT_BYTES_KEPT", 6 * 4096)
     logs = tmp_path / "logs"
     for name in "abcde":
         await prepare(workspace, sh("true"), job(log_name=name)).run()

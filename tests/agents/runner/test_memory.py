@@ -4,8 +4,15 @@ from contextlib import ExitStack
 
 import pytest
 
-from cluster.agents.policy.attempts.memory import GB, MB, RESERVE, Share, parse_size, why_no_room
-from cluster.agents.runner.memory import Memory
+from cluster.agents.policy.attempts.memory import (
+    GB,
+    MB,
+    RESERVED_MEMORY_BYTES,
+    AttemptMemory,
+    explain_memory_shortage,
+    parse_memory_size,
+)
+from cluster.agents.runner.memory import MemoryTracker
 from swoosh.state import AttemptRole
 
 WORK, REVIEW = AttemptRole.WORK, AttemptRole.REVIEW
@@ -14,22 +21,22 @@ WORK, REVIEW = AttemptRole.WORK, AttemptRole.REVIEW
 @pytest.fixture
 def started(tmp_path, monkeypatch):
     """Starts a process on a machine that has 10 GB for agents."""
-    monkeypatch.setattr("cluster.runtime.system.available_memory", lambda: 10 * GB + RESERVE)
-    return lambda limit=None: Memory(limit, ["claude"], tmp_path / "memory.json")
+    monkeypatch.setattr("cluster.runtime.system.measure_available_memory", lambda: 10 * GB + RESERVED_MEMORY_BYTES)
+    return lambda limit=None: MemoryTracker(limit, ["claude"], tmp_path / "memory.json")
 
 
 def admitted(memory, program="claude", role=WORK):
     """How many of twenty agents begin at once."""
     with ExitStack() as running:
         for number in range(20):
-            if memory.why_no_room(program, role):
+            if memory.explain_memory_shortage(program, role):
                 return number
-            running.enter_context(memory.measuring(program, role))
+            running.enter_context(memory.measure_attempt(program, role))
     return 20
 
 
 def took(memory, peak, program="claude", role=WORK, is_typical=True):
-    with memory.measuring(program, role) as attempt:
+    with memory.measure_attempt(program, role) as attempt:
         attempt.peak, attempt.is_typical = peak, is_typical
 
 
@@ -54,15 +61,19 @@ def test_another_program_is_measured_first_only_if_there_is_a_limit(started):
 
 def test_an_attempt_that_outgrows_the_estimate_raises_it_at_once(started):
     memory = started()
-    with memory.measuring("claude", WORK) as attempt:
+    with memory.measure_attempt("claude", WORK) as attempt:
         attempt.peak = 5 * GB
         assert admitted(memory) == 0
 
 
 def test_one_attempt_always_runs_and_memory_in_use_is_not_counted_twice():
-    assert why_no_room(2 * GB, [], available=0, limit=MB) is None
-    assert why_no_room(2 * GB, [Share(2 * GB, 2 * GB)], 2 * GB + RESERVE, None) is None
-    assert "has 1.5 GB left" in why_no_room(2 * GB, [Share(1_500 * MB, 2 * GB)], 2 * GB + RESERVE, None)
+    assert explain_memory_shortage(2 * GB, [], available=0, limit=MB) is None
+    assert (
+        explain_memory_shortage(2 * GB, [AttemptMemory(2 * GB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None) is None
+    )
+    assert "has 1.5 GB left" in explain_memory_shortage(
+        2 * GB, [AttemptMemory(1_500 * MB, 2 * GB)], 2 * GB + RESERVED_MEMORY_BYTES, None
+    )
 
 
 @pytest.mark.parametrize("text", ["", "[1]", '{"claude": {"work": ["much"]}}'])
@@ -72,7 +83,7 @@ def test_damaged_measurements_are_taken_again(started, tmp_path, text):
 
 
 def test_a_size_needs_its_unit():
-    assert list(map(parse_size, ("800MB", "1.5g", "2 GiB"))) == [800 * MB, 1_500 * MB, 2 << 30]
+    assert list(map(parse_memory_size, ("800MB", "1.5g", "2 GiB"))) == [800 * MB, 1_500 * MB, 2 << 30]
     for text in ("800", "0MB", "-1G", "", "nanG", "5kB"):
         with pytest.raises(ValueError, match="such as 800MB"):
-            parse_size(text)
+            parse_memory_size(text)

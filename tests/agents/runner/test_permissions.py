@@ -6,15 +6,15 @@ import socket
 
 import pytest
 
-from cluster.agents.adapters.plain import Plain
-from cluster.agents.adapters.registry import NAMES, adapter_for
+from cluster.agents.adapters.plain import PlainCommandAdapter
+from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES, create_adapter
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.readiness import check_agents
-from cluster.agents.policy.attempts.permissions import denial_warnings, is_untrusted
+from cluster.agents.policy.attempts.permissions import format_denial_warnings, is_untrusted_task
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
-from cluster.agents.runner.supervisor import Stopped
-from cluster.agents.workspace.sandbox import choose, default_mode
+from cluster.agents.runner.supervisor import WorkStopped
+from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
 from cluster.runtime.clock import SystemClock
 from swoosh.state import Attempt, BoardTask, Budget, Finding, FindingKind
 from tests.helpers.launching import Folder, job
@@ -33,7 +33,7 @@ def programs(user, monkeypatch):
     """Each agent writes down its arguments and variables."""
     for name in [each for each in os.environ if each not in ("PATH", "HOME", "GIT_CONFIG_NOSYSTEM")]:
         monkeypatch.delenv(name)
-    for name in NAMES:
+    for name in KNOWN_AGENT_NAMES:
         script(user.folder / "bin" / name, "printf '%s\\n' \"$@\" > given; env >> given")
     monkeypatch.setenv("PATH", f"{user.folder / 'bin'}:{os.environ['PATH']}")
     return user.folder / "bin"
@@ -45,7 +45,7 @@ def workspace(user):
 
 
 def launcher(user, name="claude", **how):
-    return ProcessLauncher(adapter_for(name), user.folder / "logs", SystemClock(), checkout=user.top, **how)
+    return ProcessLauncher(create_adapter(name), user.folder / "logs", SystemClock(), checkout=user.top, **how)
 
 
 async def given(launching, workspace, **about):
@@ -77,13 +77,17 @@ def test_follow_ups_of_a_strangers_task_are_untrusted():
         "users": {"owner": "ada"},
     }
     tasks = {name: BoardTask(name, number, **fields) for number, (name, fields) in enumerate(about.items())}
-    assert [name for name, task in tasks.items() if not is_untrusted(task, tasks)] == ["before", "unrelated", "users"]
+    assert [name for name, task in tasks.items() if not is_untrusted_task(task, tasks)] == [
+        "before",
+        "unrelated",
+        "users",
+    ]
 
 
 def test_the_report_counts_denied_commands_and_gives_the_advice_that_works():
     found = (Finding(FindingKind.DENIED_COMMANDS, ("./generate",), 1),)
     tasks = {name: BoardTask(name, findings=found, outside=name == "c") for name in "abc"}
-    users, strangers = denial_warnings(tasks.values(), tasks)
+    users, strangers = format_denial_warnings(tasks.values(), tasks)
     assert "4 commands in 2 tasks: `./generate`." in users and "--allow-commands" in users
     assert "add the task yourself" in strangers
 
@@ -138,16 +142,18 @@ async def test_each_denial_counts_once_and_shows_no_secret(user, workspace, prog
 
 
 async def test_the_budget_of_a_run_stops_a_program_and_starts_no_other(user, workspace, programs, monkeypatch):
-    monkeypatch.setattr("cluster.agents.runner.run_budget.LAST_REPORT_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.runner.run_budget.BUDGET_STOP_GRACE_SECONDS", 0)
     used = printing({"type": "assistant", "message": {"content": [], "usage": {"input_tokens": 60}}})
     script(programs / "claude", f"echo x >> starts; {used}test $(wc -l < starts) = 1 || exec sleep 600")
     launching = launcher(user, budget=RunBudget(Budget(100)))
     await launching.prepare(job(), workspace).run()
-    assert launching.budget.hold() is None
+    assert launching.budget.find_hold_reason() is None
     for _ in range(2):
-        with pytest.raises(Stopped, match="120 tokens of a budget of 100"):
+        with pytest.raises(WorkStopped, match="120 tokens of a budget of 100"):
             await launching.prepare(job(), workspace).run()
-    assert (workspace.folder / "starts").read_text() == "x\nx\n" and "--run-budget" in launching.budget.hold().reason
+    assert (
+        workspace.folder / "starts"
+    ).read_text() == "x\nx\n" and "--run-budget" in launching.budget.find_hold_reason().reason
 
 
 @needs("bwrap")
@@ -164,7 +170,7 @@ async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own
     workspace = await user.open(SandboxMode.STRICT)
 
     async def seen(**how):
-        launching = ProcessLauncher(Plain(["claude"]), user.folder / "logs", SystemClock(), **how)
+        launching = ProcessLauncher(PlainCommandAdapter(["claude"]), user.folder / "logs", SystemClock(), **how)
         return (await launching.prepare(job(), workspace).run()).reply.split()
 
     assert await seen() == ["aws", "kube", "google", "secret", "docker"]
@@ -175,10 +181,10 @@ async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own
 
 async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs, monkeypatch):
     monkeypatch.setenv("PATH", str(programs))
-    default = default_mode(has_adapter=False, allows_commands=True)
+    default = default_sandbox_mode(has_adapter=False, allows_commands=True)
     with pytest.raises(RepositoryError, match="--allow-commands needs a sandbox"):
-        await choose(None, default, print)
-    assert await choose(SandboxMode.OFF, default, print) is SandboxMode.OFF
+        await choose_sandbox_mode(None, default, print)
+    assert await choose_sandbox_mode(SandboxMode.OFF, default, print) is SandboxMode.OFF
 
 
 @pytest.mark.parametrize(
@@ -198,7 +204,7 @@ async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs
 async def test_the_user_is_told_who_pays(user, workspace, monkeypatch, spec, variable, files, payer):
     monkeypatch.setenv(variable, KEY)
     write(user.home_folder, files)
-    (line,) = await check_agents([adapter_for(spec)], user.top, SandboxMode.OFF, SystemClock())
+    (line,) = await check_agents([create_adapter(spec)], user.top, SandboxMode.OFF, SystemClock())
     assert f"paid for by {payer}" in line and KEY not in line
     assert (f"{variable}={KEY}" in (await given(launcher(user, spec), workspace))[0]) == ("declined" not in line)
 
@@ -206,7 +212,7 @@ async def test_the_user_is_told_who_pays(user, workspace, monkeypatch, spec, var
 @needs("bwrap")
 async def test_an_agent_whose_own_sandbox_does_not_start_is_refused_with_ways_that_work(user, programs):
     async def check(spec, mode):
-        return await check_agents([adapter_for(spec)], user.top, mode, SystemClock())
+        return await check_agents([create_adapter(spec)], user.top, mode, SystemClock())
 
     is_outside = f"test $(readlink /proc/self/ns/pid) = '{os.readlink('/proc/self/ns/pid')}'"
     script(programs / "codex", f"{is_outside} || {{ echo 'bwrap: No permissions to create a namespace'; exit 1; }}")

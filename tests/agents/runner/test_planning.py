@@ -7,19 +7,19 @@ import pytest
 
 from cluster.agents.policy.attempts import availability
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.plans.proposals import faults
-from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.plans.proposals import find_proposal_errors
+from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.task_status import Asked, awaited_input
-from cluster.agents.policy.views.needs import Needs, all_done
-from cluster.agents.policy.views.source import Source
-from cluster.agents.runner.planning import CORRECTIONS, Planning
+from cluster.agents.policy.status.task_status import EndedWithQuestion, derive_awaiting_input_status
+from cluster.agents.policy.views.needs import BoardNeeds, build_all_done_notice
+from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.runner.planning import CORRECTION_RUNS_MAX, PlanningAttempt
 from swoosh.state import ProposedTask
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 
-GOAL = NewGoal.of("Build a shop\n\nIt sells tea.")
+GOAL = NewGoal.from_text("Build a shop\n\nIt sells tea.")
 CART = {"id": "cart", "title": "Cart", "acceptance": ["It adds up"]}
 PAY = {"id": "pay", "title": "Pay", "acceptance": ["It charges once"], "after": ["cart"]}
 
@@ -48,8 +48,8 @@ class Shop(Story):
 
     async def events(self):
         """What notifications would tell."""
-        source = Source("atlas", await self.board().snapshot(), 0)
-        return [(each.label, each.sentence) for each in (*Needs(source), all_done(source)) if each]
+        source = BoardViewSource("atlas", await self.board().snapshot(), 0)
+        return [(each.label, each.sentence) for each in (*BoardNeeds(source), build_all_done_notice(source)) if each]
 
 
 @pytest.fixture
@@ -59,7 +59,7 @@ async def shop(tmp_path, monkeypatch):
     shop = Shop(tmp_path)
     await shop.add("lexer", approvals=0, check="make test")
     sure(await shop.board().drop("lexer", "not needed"))
-    sure(await shop.board().add([GOAL.inputs()]))
+    sure(await shop.board().add([GOAL.to_task_inputs()]))
     yield shop
     assert not shop.workspaces, "every agent deletes its workspace"
     assert shop.atlas.git("branch", "--list", "swoosh/*") == "", "nothing is submitted or kept"
@@ -78,8 +78,8 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     assert (goal.state, goal.evidence, goal.note, goal.failures, goal.claims) == ("DONE", "plan:1", "Two steps.", 0, 1)
     assert goal.attempts[0].base == shop.base and goal.attempts[0].transcript
     assert "cart" not in board.tasks and scheduler.only_a_person_can_help(board)
-    assert scheduler.reviewable(board, shop.board("bob").client.principal) == []
-    assert task_wording.summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
+    assert scheduler.list_reviewable_submissions(board, shop.board("bob").client.principal) == []
+    assert task_wording.format_task_summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
     told = "alice proposes 2 tasks. Nothing begins before you accept the plan."
     assert await shop.events() == [("A plan to review", told)]
 
@@ -94,8 +94,8 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     assert await shop.events() == [("All done", "2 dropped.")]
     rules, tasks = await shop.board().read()
     record = RunRecord(project="atlas", as_of_ms=0, rules=rules, tasks=tasks)
-    report = report_of(record, now_ms=0, cluster_answers=True, commits=0, take_over=None, log="")
-    assert report.planned == {GOAL.id: ("cart",)} and "Tasks: 2 dropped; 1 goal planned." in report_lines(report)
+    report = build_run_report(record, now_ms=0, cluster_answers=True, commits=0, take_over=None, log="")
+    assert report.planned == {GOAL.id: ("cart",)} and "Tasks: 2 dropped; 1 goal planned." in format_run_report(report)
 
 
 async def test_a_plan_that_stays_invalid_costs_one_try(shop):
@@ -104,13 +104,13 @@ async def test_a_plan_that_stays_invalid_costs_one_try(shop):
     no_files = f"2) ln -s {elsewhere} swoosh-plan.json;; 3) rm swoosh-plan.json; mkfifo swoosh-plan.json;;"
     assert not await shop.plan(f"case $n in {no_files} 4) rm swoosh-plan.json; mkdir swoosh-plan.json;; esac")
     goal = await shop.task(GOAL.id)
-    assert (goal.state, goal.failures, len(shop.prompts)) == ("OPEN", 1, 1 + CORRECTIONS)
+    assert (goal.state, goal.failures, len(shop.prompts)) == ("OPEN", 1, 1 + CORRECTION_RUNS_MAX)
     assert "after 3 corrections: there is no file swoosh-plan.json" in goal.reasons[0]
 
 
 async def test_a_question_and_a_limit_cost_no_try(shop):
     assert not await shop.plan(f"{writes(CART)}; echo 'QUESTION: Green or black?'")
-    assert awaited_input(await shop.task(GOAL.id)) == Asked("Green or black?")
+    assert derive_awaiting_input_status(await shop.task(GOAL.id)) == EndedWithQuestion("Green or black?")
     sure(await shop.board().answer(GOAL.id, "Green."))
     assert not await shop.plan("echo 'Usage limit reached. Try again later.'")
     goal = await shop.task(GOAL.id)
@@ -119,7 +119,7 @@ async def test_a_question_and_a_limit_cost_no_try(shop):
 
 
 async def test_a_message_or_an_id_that_is_taken_at_the_last_moment_gets_a_follow_up(shop, monkeypatch):
-    submit = Planning.submit
+    submit = PlanningAttempt.submit
     meanwhile = [
         lambda: shop.board().message(GOAL.id, "Sell cups too"),
         lambda: shop.board().add([{"id": "cart", "title": "Another cart", "after": [GOAL.id]}]),
@@ -130,7 +130,7 @@ async def test_a_message_or_an_id_that_is_taken_at_the_last_moment_gets_a_follow
             sure(await meanwhile.pop(0)())
         await submit(attempt, *arguments)
 
-    monkeypatch.setattr(Planning, "submit", late)
+    monkeypatch.setattr(PlanningAttempt, "submit", late)
     assert await shop.plan(f"case $n in 3) {writes(PAY)};; *) {writes(CART)};; esac")
     assert "> Sell cups too\n\nThat is new to you." in shop.prompts[1]
     assert "- there already is a task cart" in shop.prompts[2]
@@ -152,7 +152,7 @@ async def test_the_largest_valid_plan_fits_into_one_request(shop):
     for number in range(50 * 32):
         old = tasks[number // 32]
         tasks[number // 32] = ProposedTask(old.id, "T", files=(*old.files, str(number)))
-        if number > 600 and faults(tasks, board):
+        if number > 600 and find_proposal_errors(tasks, board):
             tasks[number // 32] = old
             break
     assert 600 < number < 1_000

@@ -6,17 +6,17 @@ from itertools import count
 import pytest
 
 from cluster.agents.interfaces import AgentIdentity
-from cluster.agents.policy.attempts.availability import ERRORS_UNTIL_BLAMED
-from cluster.agents.policy.runs import Unavailability
-from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
-from cluster.agents.runner.memory import Memory
-from cluster.agents.runner.pool import Result, Shared
+from cluster.agents.policy.attempts.availability import ERRORS_BEFORE_BLAMING_TASK
+from cluster.agents.policy.runs import AgentUnavailability
+from cluster.agents.runner.idle import IDLE_POLL_SECONDS, IdleAgents
+from cluster.agents.runner.memory import MemoryTracker
+from cluster.agents.runner.pool import SharedPoolState, TurnOutcome
 from cluster.agents.runner.sleep import SleepDetector
-from cluster.agents.runner.status import Activity
+from cluster.agents.runner.status import AgentActivity
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.runtime.together import end_all
-from swoosh.budgets import next_day_ms
+from cluster.runtime.together import cancel_and_wait
+from swoosh.budgets import next_day_start_ms
 from swoosh.client import Accepted, Board, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
 from swoosh.state import AttemptCause, AttemptRole, Budget, Usage
@@ -26,7 +26,7 @@ from tests.helpers.worker_world import PROJECT, sdk
 
 
 async def test_the_agents_of_a_process_take_different_tasks():
-    world, shared = new_world(20), Shared()
+    world, shared = new_world(20), SharedPoolState()
     agents = [*takers(10, [], world=world, shared=shared), *takers(10, [], world=world, shared=shared)]
     async with running(agents):
         await until(lambda: all(agent.got for agent in agents))
@@ -34,7 +34,7 @@ async def test_the_agents_of_a_process_take_different_tasks():
 
 
 async def test_agents_wait_for_memory_and_a_review_goes_first(tmp_path):
-    said, shared = [], Shared(Memory(1, (), tmp_path / "memory.json"))
+    said, shared = [], SharedPoolState(MemoryTracker(1, (), tmp_path / "memory.json"))
     first, second = takers(2, said, once=False, shared=shared)
 
     class Judge(Taker):
@@ -62,7 +62,7 @@ async def test_only_as_many_agents_wake_as_there_are_tasks():
         await until(lambda: len(idle(pool)) == 100)
         add(world, "a", "b", "c")
         for _ in range(50):
-            pool.shared.hear("TASKS_ADDED")
+            pool.shared.handle_transition("TASKS_ADDED")
         await until(lambda: {agent.got for agent in agents} == {"a", "b", "c", None})
         assert len(idle(pool)) == 97
         assert sum(agent.reads for agent in agents) == 100 + 3
@@ -72,17 +72,17 @@ async def test_work_that_only_one_agent_may_do_wakes_that_agent():
     world = new_world(1)
     *others, able = agents = takers(5, [], world=world)
     for agent in agents:
-        agent.wanted = lambda board: []
+        agent.list_candidate_tasks = lambda board: []
     async with running(agents):
         await until(lambda: len(idle(able.pool)) == 5)
-        del able.wanted
+        del able.list_candidate_tasks
         able.pool.idle[AttemptRole.WORK].wake_first()
         await until(lambda: able.got)
         assert sum(agent.reads for agent in others) <= 4 + 1
 
 
 async def test_another_pool_gets_a_task_that_an_agent_has_let_go():
-    world, shared = new_world(1), Shared()
+    world, shared = new_world(1), SharedPoolState()
     (first,), (second,) = takers(1, [], world=world, shared=shared), takers(1, [], world=world, shared=shared)
     async with running([first, second]):
         await until(lambda: first.got and idle(second.pool))
@@ -96,7 +96,7 @@ async def test_all_idle_agents_end_when_their_command_turns_out_to_be_wrong():
     async with running(agents):
         await until(lambda: len(idle(pool)) == 5)
         for number in range(20):
-            agents[0].availability.ran(f"t{number}", 0, failed=True)
+            agents[0].availability.record_started_run(f"t{number}", 0, failed=True)
         pool.idle[AttemptRole.WORK].wake_first()
         await until(lambda: not pool.shared.running)
 
@@ -105,21 +105,22 @@ async def test_idle_agents_share_one_timer():
     clock = ManualClock()
     agents = IdleAgents(clock)
     resting = [
-        asyncio.ensure_future(agents.rest(name, seconds)) for name, seconds in (("a", 999), ("b", 5), ("c", 999))
+        asyncio.ensure_future(agents.wait_until_woken(name, seconds))
+        for name, seconds in (("a", 999), ("b", 5), ("c", 999))
     ]
     await until(lambda: len(agents.agents) == 3)
     clock.advance(5)
     assert agents.agents == ["b", "c"]
-    agents.begin_read()
-    clock.advance(IDLE_SECONDS)
+    agents.mark_read_started()
+    clock.advance(IDLE_POLL_SECONDS)
     assert agents.agents == ["c"]
-    await end_all(resting)
+    await cancel_and_wait(resting)
 
 
 async def test_news_that_finds_no_idle_agent_is_not_lost():
     agents = IdleAgents(ManualClock())
     agents.wake_first()
-    resting = asyncio.ensure_future(agents.rest("a", IDLE_SECONDS))
+    resting = asyncio.ensure_future(agents.wait_until_woken("a", IDLE_POLL_SECONDS))
     await until(lambda: resting.done() or agents.agents)
     assert resting.done()
 
@@ -127,15 +128,17 @@ async def test_news_that_finds_no_idle_agent_is_not_lost():
 @pytest.mark.parametrize("role", AttemptRole)
 async def test_a_full_disk_is_blamed_on_no_task(role, monkeypatch):
     monkeypatch.setattr(Taker, "role", role)
-    (agent,), full = takers(1, [], "only 3 MB are free"), Unavailability(AttemptCause.MACHINE, "No space left")
-    agent.availability.ran("t1", 0, succeeded=True)
-    assert {agent.settle("t0", 0, full).outcome for _ in range(2 * ERRORS_UNTIL_BLAMED)} == {"unavailable"}
+    (agent,), full = takers(1, [], "only 3 MB are free"), AgentUnavailability(AttemptCause.MACHINE, "No space left")
+    agent.availability.record_started_run("t1", 0, succeeded=True)
+    assert {agent.record_run_outcome("t0", 0, full).outcome for _ in range(2 * ERRORS_BEFORE_BLAMING_TASK)} == {
+        "unavailable"
+    }
 
 
 @pytest.mark.parametrize(("cause", "is_shared"), [(AttemptCause.LIMIT, True), (AttemptCause.UNKNOWN, False)])
 async def test_a_limit_of_the_workers_holds_for_reviewers_with_the_same_command(cause, is_shared):
     (agent,) = takers(1, [])
-    agent.settle("t0", 0, Unavailability(cause, "why"))
+    agent.record_run_outcome("t0", 0, AgentUnavailability(cause, "why"))
     assert (agent.pool.availability[AttemptRole.REVIEW].cooldown is not None) == is_shared
 
 
@@ -143,9 +146,9 @@ async def test_an_agent_that_gets_no_task_goes_on_trying():
     (agent,), tries = takers(1, []), count(1)
 
     async def take(task, board):
-        return Result.SUBMITTED if next(tries) > 1_100 else Result.NOT_STARTED
+        return TurnOutcome.SUBMITTED if next(tries) > 1_100 else TurnOutcome.NOT_STARTED
 
-    agent.take = take
+    agent.attempt_task = take
     assert await agent.run()
 
 
@@ -161,8 +164,12 @@ async def test_a_pool_says_once_why_it_waits(shortage):
     said, paused = [], {}
     agents = takers(5, said, shortage, once=False)
     pool, now_ms = agents[0].pool, agents[0].connection.now_ms
-    pool.observe = lambda status: status.activity is Activity.PAUSED and paused.update({status.agent: status.detail})
-    agents[0].settle("t0", now_ms, Unavailability(AttemptCause.LIMIT, "usage limit", now_ms + 7_200_000))
+    pool.observe = lambda status: (
+        status.activity is AgentActivity.PAUSED and paused.update({status.agent: status.detail})
+    )
+    agents[0].record_run_outcome(
+        "t0", now_ms, AgentUnavailability(AttemptCause.LIMIT, "usage limit", now_ms + 7_200_000)
+    )
     async with running(agents):
         await until(lambda: len(paused) == 5)
     assert len(said) == 1 and said[0].endswith(shortage or "as do the others with its command: usage limit")
@@ -176,7 +183,7 @@ async def test_idle_agents_go_on_when_a_new_day_begins():
     await person.claim("t0", agent="op", seconds=60)
     await person.renew("t0", seconds=60, usage=Usage(100))
     (agent,), clock = takers(1, said, once=False, world=world), ManualClock()
-    last_second_us = (next_day_ms(world.solo.now_ms) - 1_000) * 1_000
+    last_second_us = (next_day_start_ms(world.solo.now_ms) - 1_000) * 1_000
     clock.wall_us = lambda: last_second_us + round((clock.monotonic() - began) * 1e6)
     began, agent.connection.clock, agent._idle._clock = clock.monotonic(), clock, clock
     async with running([agent]):
@@ -201,11 +208,11 @@ async def test_a_step_is_repeated_with_its_key_until_the_answer_is_final():
 
     said = []
     (agent,) = takers(1, said)
-    assert await agent.connection.step(step) == yes
+    assert await agent.connection.propose_step(step) == yes
     assert keys == [None, None, *["key"] * 6]
     assert agent.pool.clock.slept == [1, 2, 4, 8, 16, 20, 20], "after a pause of the project, claims last 60 seconds"
     assert said[0] == "ada-0 waits for the cluster: cannot connect"
-    assert await agent.connection.step(step) == late, "a rule that refuses is an answer"
+    assert await agent.connection.propose_step(step) == late, "a rule that refuses is an answer"
 
 
 async def test_the_end_of_a_project_ends_its_agents():
@@ -215,7 +222,7 @@ async def test_the_end_of_a_project_ends_its_agents():
     async def step(key):
         return Refused(Code.TERMINATED, ("the project has ended",))
 
-    agent.take = lambda task, board: agent.connection.step(step)
+    agent.attempt_task = lambda task, board: agent.connection.propose_step(step)
     assert not await agent.run()
     assert said == ["ada-0 stops: TERMINATED: the project has ended"]
 
@@ -230,8 +237,8 @@ def test_sleep_is_noticed_at_once_and_remembered():
     clock = Laptop()
     with SleepDetector(clock, 20) as detector:
         clock.advance(3_600)
-        assert not detector.slept
+        assert not detector.has_slept
         clock.asleep_us = 60_000_000
-        assert detector.slept
+        assert detector.has_slept
         clock.advance(3_600)
-        assert detector.slept
+        assert detector.has_slept

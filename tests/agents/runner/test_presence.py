@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from chaos.workload.solo import Solo
-from cluster.agents.policy.runs import Unavailability
-from cluster.agents.runner.presence import announced
-from cluster.runtime.together import end_all
+from cluster.agents.policy.runs import AgentUnavailability
+from cluster.agents.runner.presence import announce_agents
+from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptCause
 from tests.agents.runner.pools import idle, new_world, running, takers
 from tests.helpers import worker_world
@@ -30,12 +30,12 @@ def story(tmp_path, monkeypatch):
 async def present(story, signer, kind, script, **options):
     async with story.agent(signer, script, **options) as agent:
         agent.identity, agent.pool.launcher.adapter.name = replace(agent.identity, kind=kind), kind
-        async with announced([agent]):
+        async with announce_agents([agent]):
             working = asyncio.ensure_future(agent.run())
             try:
                 yield agent, working
             finally:
-                await end_all([working])
+                await cancel_and_wait([working])
 
 
 def pools(story):
@@ -56,8 +56,8 @@ async def test_a_pool_that_waits_in_vain_for_a_login_counts_as_gone(story):
     async with present(story, "alice", "claude", WRITE) as (agent, _):
         await until(lambda: pools(story))
         for _ in range(3):
-            agent.availability.cool_down(Unavailability(AttemptCause.LOGIN, "log in"), 1, 1)
-        agent.pool.changed[agent.role].ring()
+            agent.availability.start_cooldown(AgentUnavailability(AttemptCause.LOGIN, "log in"), 1, 1)
+        agent.pool.changed[agent.role].wake()
         await until(lambda: not pools(story))
 
 
@@ -94,7 +94,7 @@ async def test_announcements_wake_no_idle_agent_unless_a_task_depends_on_them():
     (agent,) = takers(1, [], world=new_world(0))
     async with running([agent]):
         await until(lambda: idle(agent.pool))
-        agent.pool.shared.hear("AGENTS_PRESENT")
+        agent.pool.shared.handle_transition("AGENTS_PRESENT")
         assert idle(agent.pool) == [agent]
 
 

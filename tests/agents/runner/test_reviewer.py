@@ -68,7 +68,7 @@ async def test_who_wrote_an_earlier_part_does_not_review(story):
     board, wanted = await story.board().read(), {}
     for name in ("alice", "bob", "carol"):
         async with story.agent(name, ":", kind=Reviewer) as agent:
-            wanted[name] = agent.wanted(board)
+            wanted[name] = agent.list_candidate_tasks(board)
     assert wanted == {"alice": [], "bob": ["parser"], "carol": []}
 
 
@@ -81,7 +81,7 @@ async def test_a_reviewer_that_cannot_work_rejects_nothing(story, script):
 
 @pytest.mark.parametrize(("script", "reviews"), [("echo 'Verdict: hm'", 3), ("echo 'QUESTION: Is that wanted?'", 1)])
 async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeypatch, script, reviews):
-    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.AGAIN_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.REVIEW_RETRY_SECONDS", 0)
     assert await story.run("bob", script, kind=Reviewer, once=False, until_done=True)
     board = await story.board().read()
     task = board.tasks["parser"]
@@ -92,13 +92,13 @@ async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeyp
 async def test_reviewers_with_the_same_command_do_not_repeat_a_review_without_a_verdict(story):
     async with story.agent("bob", "echo 'QUESTION: Is that wanted?'", kind=Reviewer, once=True) as bob:
         carol = Reviewer(AgentIdentity("carol", "carol"), sdk(story.world, "carol", SystemEntropy()), PROJECT, bob.pool)
-        assert carol.wanted(await story.board().read()) == ["parser"]
+        assert carol.list_candidate_tasks(await story.board().read()) == ["parser"]
         await bob.run()
-        assert carol.wanted(await story.board().read()) == []
+        assert carol.list_candidate_tasks(await story.board().read()) == []
 
 
 async def test_workers_stay_until_a_new_reviewer_has_looked_at_what_was_left_to_a_person(story, monkeypatch):
-    monkeypatch.setattr("cluster.agents.runner.pool.IDLE_SECONDS", 0.05)
+    monkeypatch.setattr("cluster.agents.runner.pool.IDLE_POLL_SECONDS", 0.05)
     await story.review("bob", "echo 'QUESTION: Is that wanted?'")
     async with (
         story.agent("carol", "test -f test.py || echo 'REJECT: no test'", kind=Reviewer, once=True) as carol,
@@ -134,12 +134,12 @@ async def test_what_a_test_suite_has_printed_for_one_task_does_not_change_how_it
     script = "if test -f parser.py; then echo 'test_state[APPROVED] ok'; else echo '4 passed'; fi"
     async with story.agent("bob", script, kind=Reviewer) as agent:
         for name in ("parser", "docs"):
-            await agent.take(name, await story.board().read())
+            await agent.attempt_task(name, await story.board().read())
     assert await story.states() == {"parser": "DONE", "docs": "ACCEPTED"}
 
 
 async def test_after_an_unclear_verdict_an_exit_code_does_not_approve_the_same_submission(story, tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.AGAIN_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.REVIEW_RETRY_SECONDS", 0)
     script = f"mkdir {tmp_path}/asked && echo 'I cannot APPROVE this' || echo 'It lacks a test.'"
     async with story.agent("bob", script, kind=Reviewer, once=True) as agent:
         assert [await agent.run(), await agent.run()] == [False, False]
@@ -154,8 +154,8 @@ async def test_an_invited_reviewer_knows_its_commits_by_its_name_on_the_board(st
     assert await story.run("alice", f"echo x > docs; git add docs; {who} git commit -qm 'Write the docs'")
     async with story.agent("bob", "true", kind=Reviewer) as agent:
         agent.identity = replace(agent.identity, public_name="bob-laptop")
-        await agent.take("docs", await story.board().read())
-        assert agent.wanted(await story.board().read()) == ["parser"]
+        await agent.attempt_task("docs", await story.board().read())
+        assert agent.list_candidate_tasks(await story.board().read()) == ["parser"]
     assert (await story.task("docs")).state == state
 
 

@@ -7,20 +7,22 @@ import pytest
 
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
+from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
 from cluster.agents.runner import attempt, pool, supervisor, worker
 from cluster.agents.runner.reviewer import Reviewer
-from cluster.agents.runner.status import Activity
+from cluster.agents.runner.status import AgentActivity
 from cluster.config import packaged_chart
 from swoosh.hashing import digest_file
-from swoosh.state import AgentRequest, AttemptCause, Budget, Choice, LineComment, Usage
+from swoosh.state import AgentInputRequest, AttemptCause, Budget, Choice, LineComment, Usage
 from tests.helpers import worker_world
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 
 pytestmark = pytest.mark.system
 
-PERMISSION = AgentRequest(1, "permission", "Run it?", "make ACME", (Choice("yes", "Yes", True), Choice("no", "No")))
+PERMISSION = AgentInputRequest(
+    1, "permission", "Run it?", "make ACME", (Choice("yes", "Yes", True), Choice("no", "No"))
+)
 
 
 class Puppet:
@@ -52,7 +54,11 @@ class Puppet:
         (self.folder / name).write_text(name)
 
     def end(self, reply="Done.", code=0, **more):
-        self.result.set_result(Run(Exit(Stop.EXITED, code, 30.0), reply, conversational=True, structured=True, **more))
+        self.result.set_result(
+            FinishedAgentRun(
+                CommandExit(CommandEndCause.EXITED, code, 30.0), reply, conversational=True, structured=True, **more
+            )
+        )
 
 
 class Puppets:
@@ -83,7 +89,7 @@ async def story(tmp_path, monkeypatch):
     for module in (attempt, pool, supervisor, worker):
         monkeypatch.setattr(module, "LOOK_SECONDS", 0.01)
     monkeypatch.setattr(worker, "HEARTBEAT_SECONDS_MIN", 0.0)
-    monkeypatch.setattr(supervision, "LAST_REPORT_SECONDS", 0.0)
+    monkeypatch.setattr(supervision, "BUDGET_STOP_GRACE_SECONDS", 0.0)
     story = Story(tmp_path)
     await story.add("parser")
     return story
@@ -129,7 +135,7 @@ async def test_a_pause_with_now_saves_the_work_and_resume_goes_on_with_it(story,
     async with story.running("alice", puppets, until_done=True):
         (await puppets.next()).write("half")
         sure(await story.board().pause(now=True))
-        await until(shows(story, Activity.PAUSED, "`swoosh resume`"))
+        await until(shows(story, AgentActivity.PAUSED, "`swoosh resume`"))
         task = parser(story)
         assert (task.state, task.claims, task.failures, task.attempts[0].cause) == ("OPEN", 1, 0, "pause")
         assert "half" in story.files("swoosh/tasks/parser"), "another machine can go on with it"
@@ -162,7 +168,7 @@ async def test_what_others_use_stops_an_attempt_and_ends_agents_that_work_until_
         bob = story.board("bob")
         sure(await bob.claim("lexer", agent="bob", seconds=60))
         sure(await bob.renew("lexer", seconds=60, usage=Usage(1_000)))
-        await until(shows(story, Activity.PAUSED, "00:00 UTC"))
+        await until(shows(story, AgentActivity.PAUSED, "00:00 UTC"))
         sure(await bob.give_back("lexer", "no budget"))
         assert await alice
     assert (parser(story).claims, parser(story).attempts[0].cause) == (1, "budget")
@@ -170,7 +176,7 @@ async def test_what_others_use_stops_an_attempt_and_ends_agents_that_work_until_
 
 
 async def test_finished_work_is_submitted_over_budget_and_left_to_a_person(story, puppets, monkeypatch):
-    monkeypatch.setattr(supervision, "LAST_REPORT_SECONDS", 600.0)
+    monkeypatch.setattr(supervision, "BUDGET_STOP_GRACE_SECONDS", 600.0)
     sure(await story.board().set_budgets(task=Budget(1_000)))
     async with story.running("alice", puppets, once=True) as alice:
         program = await puppets.next()
@@ -190,7 +196,7 @@ async def test_a_review_stops_for_a_pause_and_is_never_granted_a_permission(stor
         review.usage, review.request = Usage(300), PERMISSION
         await until(lambda: review.answers == [(1, "no")])
         sure(await story.board().pause(now=True))
-        await until(shows(story, Activity.PAUSED))
+        await until(shows(story, AgentActivity.PAUSED))
         last = parser(story).attempts[-1]
         assert (last.role, last.cause, last.usage, puppets.started.empty()) == ("review", "pause", Usage(300), True)
 
@@ -283,14 +289,14 @@ async def test_a_missed_message_may_answer_a_question_but_waits_out_a_limit(stor
         first.end("QUESTION: Which format?")
         second = await puppets.next()
         sure(await story.board().message("parser", "Add a test"))
-        second.end(code=1, unavailable=Unavailability(AttemptCause.LIMIT, "usage limit"))
+        second.end(code=1, unavailable=AgentUnavailability(AttemptCause.LIMIT, "usage limit"))
         assert not await alice
     assert "with this question:\n> Which format?" in second.job.prompt
     assert (parser(story).attempts[0].cause, parser(story).messages_read) == ("limit", 1)
 
 
 async def test_messages_that_keep_coming_end_the_attempt_and_count_towards_its_bound(story, puppets, monkeypatch):
-    monkeypatch.setattr(supervision, "FOLLOW_UPS_MAX", 1)
+    monkeypatch.setattr(supervision, "FOLLOW_UP_RUNS_MAX", 1)
     async with story.running("alice", puppets, once=True) as alice:
         for name in ("one", "two"):
             run = await puppets.next()
@@ -308,7 +314,9 @@ async def test_requests_of_all_runs_reach_a_person_also_with_forbidden_text(stor
         for number, answer in enumerate(["yes", "no"], 1):
             program = await puppets.next()
             program.request = PERMISSION
-            await until(lambda: parser(story).open_request and shows(story, Activity.WAITING, "for you: Run it?")())
+            await until(
+                lambda: parser(story).open_request and shows(story, AgentActivity.WAITING, "for you: Run it?")()
+            )
             assert parser(story).request.text == "Run it?" and "forbids" in parser(story).request.detail
             sure(await story.board().answer_request("parser", 1, number, answer))
             await until(lambda program=program: program.answers)
@@ -323,7 +331,7 @@ async def test_a_request_that_the_program_withdraws_needs_nobody(story, puppets)
         program.request = PERMISSION
         await until(lambda: parser(story).open_request)
         program.request = None
-        await until(lambda: not parser(story).open_request and shows(story, Activity.WORKING)())
+        await until(lambda: not parser(story).open_request and shows(story, AgentActivity.WORKING)())
         assert (parser(story).state, program.answers) == ("CLAIMED", [])
 
 

@@ -164,7 +164,7 @@ async def test_a_task_for_which_those_before_it_have_left_nothing_is_reviewed_wi
     assert await story.run("bob", "grep -q COMPLETE && echo They pass. && echo COMPLETE")
     task = await story.task("verify")
     assert (task.state, task.commit, task.evidence, task.failures) == ("DONE", "", f"unchanged:{story.base}", 1)
-    assert "It has changed nothing" in prompts.review(task, None, TaskRules(), ShellAccess.NONE).text
+    assert "It has changed nothing" in prompts.build_review_prompt(task, None, TaskRules(), ShellAccess.NONE).text
     sure(await story.board().judge("verify", task.evidence, "approve"))
     assert (await story.task("verify")).is_finished
 
@@ -253,7 +253,7 @@ async def test_agents_wait_out_a_limit_and_go_on_by_themselves(story, tmp_path):
 
 async def test_agents_that_work_until_done_end_if_nobody_logs_in(story, monkeypatch):
     monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 60_000)
-    monkeypatch.setitem(availability.COOLDOWNS_UNTIL_HOPELESS, "login", 1)
+    monkeypatch.setitem(availability.COOLDOWNS_BEFORE_GIVING_UP, "login", 1)
     await story.add("parser")
     assert not await story.run(
         "alice", "echo 'Invalid API key · Please run /login'; exit 1", once=False, until_done=True

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
-from cluster.agents.policy.commits.user_messages import messages_for
+from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
+from cluster.agents.policy.commits.user_messages import build_commit_messages
 from cluster.agents.take.policy.selection import OfferedMerge, has_passed_check, select_merges
 from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
 
@@ -15,7 +15,7 @@ TASKS = {
     "undo": BoardTask("Revert A", state="MERGED", source="revert:a:1"),
     "open": BoardTask("Open"),
 }
-NAME = ChangeName.of("a", "1" * 40)
+NAME = SubmissionReference.from_commit("a", "1" * 40)
 
 
 @pytest.mark.parametrize(
@@ -64,12 +64,14 @@ def test_a_check_counts_only_for_its_files_and_its_command():
     ],
 )
 def test_the_subject(submitted, conventional, subject):
-    messages = messages_for(NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional)
+    messages = build_commit_messages(NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional)
     assert messages[0].splitlines()[0] == subject
 
 
-@pytest.mark.parametrize("text", ["Fixes #1 [skip ci]", ChangeName.of("b", "2" * 40).trailer, "."])
+@pytest.mark.parametrize("text", ["Fixes #1 [skip ci]", SubmissionReference.from_commit("b", "2" * 40).trailer, "."])
 def test_an_agents_text_closes_no_issue_and_names_no_other_task(text):
-    for message in messages_for(NAME, BoardTask(text, text=text, note=text), text, "Closes: a/b#2", conventional=False):
-        assert changes_named(message) == [NAME] and "Closes: a/b#2" in message
+    for message in build_commit_messages(
+        NAME, BoardTask(text, text=text, note=text), text, "Closes: a/b#2", conventional=False
+    ):
+        assert parse_change_trailers(message) == [NAME] and "Closes: a/b#2" in message
         assert "fixes #1" not in message.lower() and "[skip ci]" not in message

@@ -12,7 +12,7 @@ from chaos.workload import merges
 from cluster.agents.git.command import GitError
 from cluster.agents.take.destination import CheckoutUnfinished, restore_checkout
 from cluster.agents.take.taker import TakeOptions
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskRules
 from tests.helpers.audits import audited
 from tests.helpers.workspaces import COMMIT, user
@@ -29,7 +29,7 @@ class Night:
         self.user, self.tasks, self.said = user, merges.write_night(user.top, count), []
 
     async def take(self, *tasks, check="", **options):
-        board = Seen(TaskRules("main", check=check), self.tasks)
+        board = BoardSnapshot(TaskRules("main", check=check), self.tasks)
         return await merges.take(self.user.top, board, TakeOptions(tasks, **options), self.said.append)
 
     def state(self):

@@ -20,7 +20,7 @@ from cluster.agents.interfaces import (
     SetupFailed,
     Submission,
 )
-from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
@@ -50,7 +50,7 @@ class Real:
         (top / "data" / "results").write_text("the only copy\n")
         home = await find_home(top)
         home.folder.mkdir(exist_ok=True)
-        return GitRepository(Workspaces(home, SystemClock(), SandboxMode.OFF))
+        return GitRepository(WorkspaceFactory(home, SystemClock(), SandboxMode.OFF))
 
     def git(self, *words, at=None):
         command = ["git", *gits.PERSON, *words]

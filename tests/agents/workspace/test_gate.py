@@ -5,7 +5,11 @@ import tracemalloc
 import pytest
 
 from cluster.agents.interfaces import SavedWork
-from cluster.agents.policy.submissions.gate_rules import LARGE_BYTES, NO_COMMON_HISTORY, NOTHING_CHANGED
+from cluster.agents.policy.submissions.gate_rules import (
+    LARGE_FILE_BYTES,
+    NO_COMMON_HISTORY_REFUSAL,
+    NOTHING_CHANGED_REFUSAL,
+)
 from cluster.agents.workspace import gate_facts
 from tests.helpers.gating import NO_UNTIDY, Story
 
@@ -101,8 +105,8 @@ async def test_work_on_an_older_commit_meets_the_hooks_of_the_base(story):
 
 
 async def test_what_cannot_be_submitted_is_refused(story):
-    assert await story.refused("echo 1 > one; commit One; rm one") == NOTHING_CHANGED
-    assert await story.refused("git switch -q --orphan new; echo 1 > one; commit One") == NO_COMMON_HISTORY
+    assert await story.refused("echo 1 > one; commit One; rm one") == NOTHING_CHANGED_REFUSAL
+    assert await story.refused("git switch -q --orphan new; echo 1 > one; commit One") == NO_COMMON_HISTORY_REFUSAL
     saved = SavedWork(story.base, story.base, story.base, story.base, True, problems=("a rebase is unfinished",))
     assert await story.refused(saved) == "a rebase is unfinished"
 
@@ -148,7 +152,7 @@ async def test_what_the_base_already_has_raises_no_alarm(story):
 
 async def test_holds_and_remarks_come_with_the_submission(story):
     story.base = story.atlas.commit({"tests/test_a.py": "def test_a(): ...\n", "package.json": "{}"})
-    script = f"""echo {KEY} > .env; truncate -s {2 * LARGE_BYTES} 'dump[1]'; echo >> readme; rm -r tests
+    script = f"""echo {KEY} > .env; truncate -s {2 * LARGE_FILE_BYTES} 'dump[1]'; echo >> readme; rm -r tests
         echo '{{"scripts": {{"test": "true"}}}}' > package.json"""
     result = await story.passed(script, protected=("/read*",))
     assert [each.rpartition(" ")[2] for each in result.holds] == ["readme", "MB)", ".env"]

@@ -10,13 +10,13 @@ import pytest
 
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import AgentIdentity, SandboxMode, SetupFailed, SetupInterrupted
-from cluster.agents.local.cleaning.items import Use
-from cluster.agents.local.cleaning.removal import remove, survey
-from cluster.agents.local.trial_run import Progress, trial_run
+from cluster.agents.local.cleaning.items import Removability
+from cluster.agents.local.cleaning.removal import list_cleanup_items, remove_agreed_items
+from cluster.agents.local.trial_run import TrialProgress, run_trial
 from cluster.agents.policy.ecosystems.python import POETRY
-from cluster.agents.policy.ecosystems.setups import known_setup
+from cluster.agents.policy.ecosystems.setups import recognize_setup_command
 from cluster.agents.workspace import prepared
-from cluster.agents.workspace.setup import variables_for
+from cluster.agents.workspace.setup import build_setup_environment
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.scripted_claude import script
@@ -58,7 +58,7 @@ def runs(user):
 
 
 async def kept(user):
-    return sorted((await user.workspaces()).root.glob(f"{prepared.FOLDER}/*/files"))
+    return sorted((await user.workspaces()).root.glob(f"{prepared.SETUP_CACHE_FOLDER_NAME}/*/files"))
 
 
 @pytest.mark.parametrize("sandbox", [SandboxMode.OFF, pytest.param(SandboxMode.PROTECT, marks=pytest.mark.system)])
@@ -80,7 +80,7 @@ async def test_workspaces_that_start_together_run_the_setup_once(user):
 
 
 async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
-    monkeypatch.setattr(prepared, "RESULTS_MAX", 2)
+    monkeypatch.setattr(prepared, "CACHED_RESULTS_MAX", 2)
     for change, count in [
         ("true", 1),
         ("echo more >>parser.py", 1),
@@ -134,7 +134,7 @@ async def test_a_killed_setup_runs_again_without_what_it_has_left(user):
 )
 async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monkeypatch, trouble, advice):
     if "sleep" in trouble:
-        monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_SECONDS", 0.1)
+        monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_TIMEOUT_SECONDS", 0.1)
     (user.home_folder / "trouble").write_text(trouble)
     with pytest.raises(SetupInterrupted, match=advice):
         await run_check(await user.workspaces(), "main", WITH_UV, 60)
@@ -144,7 +144,11 @@ async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monk
 async def test_clean_removes_results_and_downloads(user):
     await (await user.open(setup=SETUP)).remove()
     home, clock = await user.home(), SystemClock()
-    await remove(home, clock, [each for each in await survey(home, clock, print) if each.use is Use.UNNEEDED])
+    await remove_agreed_items(
+        home,
+        clock,
+        [each for each in await list_cleanup_items(home, clock, print) if each.use is Removability.UNNEEDED],
+    )
     assert not user.sh(f"find {(await user.workspaces()).root} -type f")
 
 
@@ -180,13 +184,13 @@ async def test_checks_get_ci_and_commit_hooks_do_not(user, monkeypatch, own):
     monkeypatch.setenv("CI", own) if own else monkeypatch.delenv("CI", raising=False)
     script(user.top / ".git" / "hooks" / "pre-commit", f'test "$CI" = "{own or ""}"')
     rules = TaskRules(RULES.base, RULES.target, f'test "$CI" = {own or "true"}')
-    trial = await trial_run(await user.workspaces(), "main", rules, 60, Progress())
+    trial = await run_trial(await user.workspaces(), "main", rules, 60, TrialProgress())
     assert trial.check.passed and not trial.warnings
 
 
 def test_poetry_installs_into_the_workspace_whatever_the_user_has_set(tmp_path):
     users = {"VIRTUAL_ENV": "/active", "POETRY_VIRTUALENVS_IN_PROJECT": "false", "PATH": "/bin"}
-    variables = variables_for(known_setup(POETRY.setup.command), tmp_path, users)
+    variables = build_setup_environment(recognize_setup_command(POETRY.setup.command), tmp_path, users)
     assert variables == {"POETRY_VIRTUALENVS_IN_PROJECT": "true", "PATH": f"{tmp_path}/.venv/bin:/bin"}
 
 

@@ -12,10 +12,10 @@ import pytest
 from cluster.agents import names
 from cluster.agents.home import Membership, find_home, user_cache_folder
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode
-from cluster.agents.local.background import exclusively
-from cluster.agents.local.moving import NewCluster, move
-from cluster.agents.page.address import token_of
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.local.background import hold_up_lock
+from cluster.agents.local.moving import NewCluster, move_to_new_cluster
+from cluster.agents.page.address import load_or_create_token
+from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.cli.local_cluster import LocalServer
 from swoosh.client import Key
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
@@ -60,7 +60,7 @@ async def test_an_agent_sees_no_key_of_a_cluster_that_a_repository_was_moved_to(
     other, servers = await find_home(user.folder / "other"), user.home_folder / "servers"
     other.join(Membership(("http://127.0.0.1:24111",), "other"), Key.generate())
     other.nodes_folder.mkdir()
-    move(other, servers, make_cluster)
+    move_to_new_cluster(other, servers, make_cluster)
     search = f"grep -rlE 'PRIVATE KEY|AGE-SECRET-KEY' {servers} | wc -l; ls {servers}/genesis.json | wc -l"
     assert user.sh(search).split() == ["5", "1"]
     assert inside(await user.open(mode), search).split() == ["0", "1"]
@@ -83,7 +83,7 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
     )
     for each in (home, other, older):
         each.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
-    with exclusively(other):  # as `swoosh up` does
+    with hold_up_lock(other):  # as `swoosh up` does
         pass
     (user_cache_folder() / "ports").mkdir()
     (user_cache_folder() / "ports" / "8100").symlink_to(older.folder)
@@ -105,7 +105,7 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
 async def test_an_agent_reads_neither_the_pages_token_nor_other_transcripts(user, mode):
     home = await user.home()
     home.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
-    token, logs = token_of(home), home.folder / "logs"
+    token, logs = load_or_create_token(home), home.folder / "logs"
     logs.mkdir()
     for path in (logs / "lexer.1.log", logs / "lexer.1.jsonl"):
         path.write_text("said in another attempt")
@@ -210,14 +210,17 @@ async def test_a_program_may_have_any_name(user):
 )
 async def test_without_bubblewrap_a_default_warns_and_a_wish_fails(tmp_path, monkeypatch, program, why):
     said = []
-    assert await choose(None, PROTECT, said.append) is PROTECT and said == []
+    assert await choose_sandbox_mode(None, PROTECT, said.append) is PROTECT and said == []
     (tmp_path / "env").symlink_to(shutil.which("env"))
     if program:
         (tmp_path / "bwrap").write_text(f"#!/bin/sh\n{program}\n")
         (tmp_path / "bwrap").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert await choose(OFF, PROTECT, said.append) is await choose(None, OFF, said.append) is OFF and said == []
-    assert await choose(None, PROTECT, said.append) is OFF
+    assert (
+        await choose_sandbox_mode(OFF, PROTECT, said.append) is await choose_sandbox_mode(None, OFF, said.append) is OFF
+        and said == []
+    )
+    assert await choose_sandbox_mode(None, PROTECT, said.append) is OFF
     assert len(said) == 1 and why in said[0] and "read your keys" in said[0]
     with pytest.raises(RepositoryError, match=f"--sandbox strict is not possible: .*{why}"):
-        await choose(STRICT, OFF, said.append)
+        await choose_sandbox_mode(STRICT, OFF, said.append)

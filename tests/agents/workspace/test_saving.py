@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.workspace.saving import DAMAGED, DELETED
+from cluster.agents.workspace.saving import GIT_FOLDER_DAMAGED_MESSAGE, WORKSPACE_DELETED_MESSAGE
 from tests.helpers.full_disk import full_disk
 from tests.helpers.workspaces import COMMIT, inside, user
 
@@ -159,14 +159,14 @@ async def test_work_on_a_branch_is_saved_and_moves_no_branch_of_the_user(user, s
 @pytest.mark.parametrize("script", ["rm -rf .git", "rm -rf .git; git init -q", "echo [ > .git/config", "rm .git/HEAD"])
 async def test_files_are_kept_if_the_repository_is_damaged(user, script):
     saved = await user.attempt(f"echo new > new; {script}")
-    assert (user.changed(saved), saved.problems) == (["new"], (DAMAGED,))
+    assert (user.changed(saved), saved.problems) == (["new"], (GIT_FOLDER_DAMAGED_MESSAGE,))
 
 
 @pytest.mark.parametrize("script", ['rm -rf "$PWD"', "rm -rf .git *", 'rm -rf "$PWD"; ln -s "$HOME/../atlas" "$PWD"'])
 async def test_a_deleted_workspace_is_no_change(user, script):
     user.sh("echo mine > draft")
     saved = await user.attempt(script)
-    assert (saved.changed, saved.problems) == (False, (DELETED,))
+    assert (saved.changed, saved.problems) == (False, (WORKSPACE_DELETED_MESSAGE,))
     assert user.sh("git status --porcelain") == "?? draft"
 
 
@@ -184,7 +184,7 @@ async def test_a_workspace_that_is_being_deleted_is_not_saved(user, monkeypatch)
 
     workspace = await user.open()
     with monkeypatch.context() as patch:
-        patch.setattr("cluster.agents.workspace.workspace.delete", delete_half)
+        patch.setattr("cluster.agents.workspace.workspace.delete_folders", delete_half)
         with pytest.raises(RepositoryError, match="cannot be deleted"):
             await workspace.remove()
     with pytest.raises(RepositoryError, match="has been removed"):

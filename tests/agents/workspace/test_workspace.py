@@ -162,7 +162,7 @@ async def test_a_failed_setup_says_why_and_leaves_nothing(user):
 
 
 async def test_a_setup_that_hangs_is_stopped(user, monkeypatch):
-    monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_SECONDS", 0.1)
+    monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_TIMEOUT_SECONDS", 0.1)
     with pytest.raises(SetupFailed, match="was stopped"):
         await user.open(setup="sleep 300")
 
@@ -224,7 +224,7 @@ async def test_workspaces_are_outside_the_checkout_and_below_no_hidden_folder(us
 
 async def test_a_hidden_home_is_avoided(user, monkeypatch):
     monkeypatch.setenv("HOME", str(user.folder / ".home"))
-    monkeypatch.setattr("cluster.agents.workspace.location.TEMPORARY", (user.folder / "temporary",))
+    monkeypatch.setattr("cluster.agents.workspace.location.TEMPORARY_FOLDERS", (user.folder / "temporary",))
     assert (await user.open()).folder.is_relative_to(user.folder / "temporary")
 
 
@@ -241,7 +241,7 @@ async def test_a_clean_workspace_can_be_used_again_and_exports_its_commits(user)
     user.sh(f"echo cache > .gitignore; {COMMIT} ignore")
     check = await (await user.workspaces()).open_clean("check", "main", TaskRules(setup="echo x > cache"))
     made = inside(check, f"git switch -q main; echo x > new; {COMMIT} new; echo y > readme; > junk; git rev-parse HEAD")
-    await check.export(made, "refs/swoosh/made")
+    await check.export_commit(made, "refs/swoosh/made")
     await check.checkout(check.base)
     assert inside(check, "git status --porcelain --ignored --branch") == "## HEAD (no branch)\n!! cache"
     assert user.sh("git rev-parse refs/swoosh/made") == made
@@ -298,9 +298,9 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
 
 async def test_a_shortage_of_disk_space_is_named(user, monkeypatch):
     repository = await user.repository()
-    monkeypatch.setattr(resources, "DISK_BYTES_MIN", 1)
+    monkeypatch.setattr(resources, "FREE_DISK_BYTES_MIN", 1)
     assert repository.shortage() is None
-    monkeypatch.setattr(resources, "DISK_BYTES_MIN", 1 << 70)
+    monkeypatch.setattr(resources, "FREE_DISK_BYTES_MIN", 1 << 70)
     assert f"are free on the disk of {user.home_folder}" in repository.shortage()
 
 

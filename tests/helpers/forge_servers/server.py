@@ -20,7 +20,7 @@ from aiohttp import web
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import FORGES, create_forge_client
 from cluster.agents.forges.transport import ForgeRequest, NoResponse
-from swoosh.client.transport import Reply
+from swoosh.client.transport import HttpReply
 from tests.helpers.forge_servers.model import ForgeModel
 from tests.helpers.web import served
 
@@ -45,7 +45,7 @@ class Answer(Exception):
 def reply_of(status, body=None, **headers):
     """`body` is bytes or JSON. Underscores in the names of headers stand for hyphens."""
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
-    return Reply(status, {name.replace("_", "-"): str(value) for name, value in headers.items()}, data)
+    return HttpReply(status, {name.replace("_", "-"): str(value) for name, value in headers.items()}, data)
 
 
 def route(method, pattern):
@@ -147,7 +147,7 @@ class ForgeServer(ForgeModel):
             self.lose_answers -= 1
             raise NoResponse("has not answered in time.")
         body = reply.body[-request.tail_bytes :] if request.tail_bytes else reply.body
-        return Reply(reply.status, {"date": formatdate(self.now_ms // 1000, usegmt=True), **reply.headers}, body)
+        return HttpReply(reply.status, {"date": formatdate(self.now_ms // 1000, usegmt=True), **reply.headers}, body)
 
     def _answer(self, request):
         headers, parts = {name.lower(): value for name, value in request.headers.items()}, urlsplit(request.url)
@@ -164,8 +164,8 @@ class ForgeServer(ForgeModel):
             return reply
         etag = f'W/"{hashlib.sha1(reply.body).hexdigest()}"'
         if headers.get("if-none-match") == etag:
-            return Reply(304, {"etag": etag}, b"")
-        return Reply(200, {**reply.headers, "etag": etag}, reply.body)
+            return HttpReply(304, {"etag": etag}, b"")
+        return HttpReply(200, {**reply.headers, "etag": etag}, reply.body)
 
     def _routed(self, method, path, call):
         for function in self._routes:

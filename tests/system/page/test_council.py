@@ -3,8 +3,8 @@
 import pytest
 from playwright.async_api import expect
 
-from cluster.agents.page.address import PORTS
-from cluster.agents.page.operator_page import serving_operator_page
+from cluster.agents.page.address import PAGE_PORT_RANGE
+from cluster.agents.page.operator_page import serve_operator_page
 from swoosh.client import Client, Key
 from tests.helpers.council_desk import CouncilDesk
 from tests.helpers.desk import KEYS
@@ -30,7 +30,7 @@ async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
         await expect(environment.locator(".station.skipped")).to_have_text(["allocate", "provision", "healthcheck"])
         await expect(page.get_by_role("img", name="Execution: in review")).to_contain_text("reverb")
 
-        async with serving_operator_page(client, [url.rstrip("/")], None, PORTS, "atlas") as address:
+        async with serve_operator_page(client, [url.rstrip("/")], None, PAGE_PORT_RANGE, "atlas") as address:
             await page.goto(address)
             lexer, parser = (page.locator("#council-tasks li", has_text=name) for name in ("lexer", "parser"))
             await expect(lexer.locator(".result")).to_have_text(MARKUP)

@@ -9,7 +9,7 @@ from swoosh.state import ProposedTask
 from tests.helpers.page import accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-GOAL = NewGoal.of("Build a shop").id
+GOAL = NewGoal.from_text("Build a shop").id
 PLAN = [
     ProposedTask("cart", "Cart", "Acceptance criteria:\n- It adds up", files=("cart.py",)),
     ProposedTask("pay", "Pay", after=("cart",)),

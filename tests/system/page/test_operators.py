@@ -31,7 +31,7 @@ async def go(page, fragment):
 async def test_the_page_of_a_real_cluster(found, page, watch):
     cluster = found("--windows", "always_open")
     cluster.start()
-    leader = await cluster.ready()
+    leader = await cluster.wait_until_ready()
     follower = next(node for node in cluster.nodes if node != leader)
     await fill(cluster, leader)  # refusals are kept where they were given
     hosts = set()
@@ -60,7 +60,7 @@ async def test_the_page_of_a_real_cluster(found, page, watch):
 
 async def fill(cluster, node):
     """Thirty projects, one of them paused and with markup in its texts, and a refusal."""
-    async with cluster.client("operator", via=[node]) as client:
+    async with cluster.open_client("operator", via=[node]) as client:
         brief = {"brief": MARKUP, "planned_roles": ["lead"]}
         created = await client.batch([Draft("PROJECT_CREATED", brief, f"p{number:02}") for number in range(30)])
         assert all(isinstance(outcome, Accepted) for outcome in created)
@@ -138,7 +138,7 @@ async def looks_back(page):
 
 async def the_board_shows_the_work(cluster, page):
     """Who has which task, what it waits for, and how it was before."""
-    async with cluster.client("agent-1") as client:
+    async with cluster.open_client("agent-1") as client:
         board = Board(client, "p08")
         tasks = [{"id": "parser", "title": "Parse it"}, {"id": "docs", "title": "Describe it", "after": ["parser"]}]
         accepted(await board.add(tasks))
@@ -161,7 +161,7 @@ async def the_leader_dies(cluster, page, leader):
     await go(page, "/cluster")
     await shows(page, "#summary", f"{leader} leads")
     cluster.kill(leader)
-    successor = await cluster.ready()
+    successor = await cluster.wait_until_ready()
     await shows(page, "#summary", f"{successor} leads")
     await page.evaluate("pollAgain()")
     await shows(page, "#summary", f"{leader} cannot be reached; {successor} leads, no node may fail")
@@ -172,7 +172,7 @@ async def the_leader_dies(cluster, page, leader):
     await go(page, "/p08")
     await shows(page, "#banners", f"Cluster: Degraded. {leader} cannot be reached")
     await page.get_by_role("link", name="See the nodes").click()
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         accepted(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="after"))
     await shows(page, "#accepted", "after, by operator")
     cluster.start(leader)
@@ -193,7 +193,7 @@ async def this_node_restarts(cluster, page, node):
     await shows(page, "#summary", "This node cannot be reached")
     cluster.start(node)
     await shows(page, "#status", "Healthy")
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         accepted(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="later"))
     await shows(page, "#accepted", "later, by operator")
 
@@ -224,7 +224,7 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
     change = {"stage": "catching_up", "members": ["n1", "n2", "n4"], "adding": ["n4"], "removing": ["n3"]}
     change["waiting_for"] = {"n4": f"cannot be reached: {MARKUP}"}
     license = {"id": "ours", "status": "active", "valid_until": now + 10 * day + 600, "grace_until": now + 11 * day}
-    desk.member_change.build_status, desk.license.document = lambda: change, lambda: license
+    desk.member_change.build_status, desk.license.describe_license = lambda: change, lambda: license
     desk.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
     async with serving(desk, context) as url:
         await page.goto(f"{url}#/cluster")
@@ -308,7 +308,7 @@ async def test_thousands_of_projects_scroll(page, context):
     first = desk.machine.project("default")
     ids = ("2048-game", *(f"p{number:04}" for number in range(1, PROJECTS)))
     many = (msgspec.structs.replace(first, id=name) for name in ids)
-    stored = tuple(row for each in many for row in state.rows_changed(None, each))
+    stored = tuple(row for each in many for row in state.iter_changed_rows(None, each))
     desk.store.commit(Applied(Position(2, 1, 1), rows=stored))
     desk.machine = Machine(CHART, desk.cluster_id, desk.store)
     scroll = """(list) => new Promise((done) => {

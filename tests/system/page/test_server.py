@@ -46,7 +46,7 @@ async def test_approvals_on_the_page_lead_to_a_batch_with_verified_receipts(up):
     assert receipt["status"] == "verified" and receipt["commit"] == (await up.task("parser")).merged
     assert {"label": "Approved by", "text": "person (operator)"} in receipt["facts"]
     assert up.types(*receipt["command"].split()[1:], "--strict").returncode == 0, "it includes the end of the batch"
-    assert up.token not in up.program.said() + (up.home.folder / "up.log").read_text()
+    assert up.token not in up.program.read_log() + (up.home.folder / "up.log").read_text()
 
 
 async def test_a_merge_that_another_program_has_reported_has_no_receipt(up):
@@ -97,7 +97,7 @@ async def test_a_repository_that_has_joined_a_cluster_has_a_page_too(up, tmp_pat
         other.start(
             "--join", up.node_url, "--key", up.home.folder / "key.pem", "--project", "other", "--day-budget", "2M"
         )
-        assert "Budgets:      2M tokens for each day" in other.program.said()
+        assert "Budgets:      2M tokens for each day" in other.program.read_log()
         session = {"can_act": True, "can_judge": True, "project": "other", "user": "person"}
         assert (await other.get("view/session"))[1] == session
         assert (await other.act("add", title="Elsewhere", idem_key="add"))[0] == 200
@@ -136,10 +136,10 @@ async def test_notifications_are_sent_once_and_no_agent_learns_their_url(own_up)
         url = f"json://127.0.0.1:{server.port}/hunter2hunter2"
         first = await run_until_done("--tasks", plan, "--task-budget", "5usd,2M")
         assert first.count("Shall I tell ＠everyone?") == 1 and first.count("swoosh up has ended") == 1
-        assert "A notification to URL number 1 has failed, and is tried again" in own_up.program.said()
+        assert "A notification to URL number 1 has failed, and is tried again" in own_up.program.read_log()
         address = own_up.url, own_up.token
         second = await run_until_done()
     assert second.count("Shall I tell") == 1 and second.count("swoosh up has ended") == 2
-    assert (own_up.url, own_up.token) == address and "$5.00 or 2M tokens for each task" in own_up.program.said()
+    assert (own_up.url, own_up.token) == address and "$5.00 or 2M tokens for each task" in own_up.program.read_log()
     assert own_up.token not in second + (own_up.folder / "environment").read_text()
     assert not [each for each in own_up.folder.rglob("*") if each.is_file() and b"hunter2" in each.read_bytes()]

@@ -8,22 +8,22 @@ import pytest
 from playwright.async_api import expect
 
 from cluster.agents.adapters.events import (
-    Answered,
-    Asked,
-    Error,
-    Message,
-    Note,
+    AnswerEvent,
+    ErrorEvent,
+    MessageEvent,
+    NoteEvent,
     PersonMessage,
-    Printed,
-    Prompt,
-    Thinking,
+    PrintedLine,
+    PromptEvent,
+    RequestEvent,
+    ThinkingEvent,
     ToolCall,
     ToolResult,
 )
 from cluster.agents.transcripts import files
-from cluster.chaos.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client.tasks import Report
-from swoosh.state import AgentRequest, Choice
+from swoosh.state import AgentInputRequest, Choice
 from tests.helpers.page import accepted, assert_accessible, visit
 from tests.helpers.transcripts import GITHUB_TOKEN, write
 
@@ -39,7 +39,7 @@ def adds(up, name, *events):
 
 
 def steps(first, last):
-    return (Message(f"step {number}.") for number in range(first, last))
+    return (MessageEvent(f"step {number}.") for number in range(first, last))
 
 
 @pytest.mark.extended
@@ -48,7 +48,13 @@ async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up
     await visit(page, up, "/tasks/growing/attempts")
     box = page.get_by_role("log")
     await expect(box).to_contain_text("Nothing has been written yet")
-    adds(up, "growing.1", Prompt("# Grow\nthe rest of the prompt"), *steps(0, 60), ToolCall("Bash", "make test", "1"))
+    adds(
+        up,
+        "growing.1",
+        PromptEvent("# Grow\nthe rest of the prompt"),
+        *steps(0, 60),
+        ToolCall("Bash", "make test", "1"),
+    )
     call = box.get_by_role("listitem").filter(has_text="make test")
     await expect(call).to_be_in_viewport()
     adds(up, "growing.1", ToolResult("1", "\n".join(f"line {number}" for number in range(30)), True, 2))
@@ -72,7 +78,7 @@ async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up
 @pytest.mark.extended
 async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await up.claim("long")
-    entries = files.entries_beside(adds(up, "long.1", Prompt("Begin")))
+    entries = files.get_entries_path(adds(up, "long.1", PromptEvent("Begin")))
     with entries.open("a") as file:
         file.write(f'{{"kind":"result","text":"{"so " * 10_000}"}}\n' * 1_700)
         file.writelines(f'{{"kind":"message","text":"step {number}."}}\n' for number in range(1_000))
@@ -94,8 +100,15 @@ async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
 async def test_every_kind_of_entry_is_inert_scrubbed_and_accessible(up, page):
     await up.claim("hostile")
     text = f"{HOSTILE} {GITHUB_TOKEN}"
-    request = AgentRequest(1, "permission", text, text, (Choice("yes", text),))
-    adds(up, "hostile.1", *(kind(text) for kind in (Prompt, Message, Thinking, Printed, Error, PersonMessage, Note)))
+    request = AgentInputRequest(1, "permission", text, text, (Choice("yes", text),))
+    adds(
+        up,
+        "hostile.1",
+        *(
+            kind(text)
+            for kind in (PromptEvent, MessageEvent, ThinkingEvent, PrintedLine, ErrorEvent, PersonMessage, NoteEvent)
+        ),
+    )
     adds(
         up,
         "hostile.1",
@@ -103,7 +116,7 @@ async def test_every_kind_of_entry_is_inert_scrubbed_and_accessible(up, page):
         ToolResult("1", text, True),
         ToolResult("9", text),
     )
-    adds(up, "hostile.1", Asked(request), Answered(text), Message("**The end**"))
+    adds(up, "hostile.1", RequestEvent(request), AnswerEvent(text), MessageEvent("**The end**"))
     await visit(page, up, "/tasks/hostile/attempts")
     box = page.get_by_role("log")
     await expect(box.locator("strong", has_text="The end")).to_be_visible()
@@ -118,7 +131,7 @@ async def test_every_kind_of_entry_is_inert_scrubbed_and_accessible(up, page):
 
 async def test_a_review_has_its_own_transcript_and_no_name_leaves_the_folder(up):
     await up.claim("names")
-    adds(up, "names.1.rex", Message("APPROVE"))
+    adds(up, "names.1.rex", MessageEvent("APPROVE"))
     _, part = await up.get("local/transcript", task="names", attempt=1, reviewer="rex")
     assert [each["entry"]["text"] for each in part["entries"]] == ["APPROVE"]
     (up.home.folder / "outside.1.log").write_text("outside")
@@ -132,7 +145,7 @@ async def test_a_missing_transcript_says_why(up):
     async def why(name, attempt=1):
         return (await up.get("local/transcript", task=name, attempt=attempt))[1]["missing"]
 
-    await up.submit("gone", agent="bo", report=Report(1, transcript=files.hash_of(up.top / "README.md")))
+    await up.submit("gone", agent="bo", report=Report(1, transcript=files.hash_raw_output(up.top / "README.md")))
     await up.claim("far", agent="bo")
     assert "has been deleted" in await why("gone")
     assert await why("gone", 2) == "Attempt 2 has not begun."
@@ -144,14 +157,14 @@ async def test_a_missing_transcript_says_why(up):
 async def test_task_logs_waits_for_the_attempt_and_ends_with_it(up):
     await up.add("followed")
     assert "Attempt 1 has not begun" in up.types("task", "logs", "followed").stderr
-    words, pipe = (*SWOOSH, "task", "logs", "followed", "--follow"), asyncio.subprocess.PIPE
+    words, pipe = (*SWOOSH_COMMAND, "task", "logs", "followed", "--follow"), asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(*words, cwd=up.top, stdout=pipe, stderr=pipe)
     try:
         assert b"has not begun" in await process.stderr.readline()
         await up.claim("followed")
         adds(up, "followed.1", ToolCall("Bash", "make", "1"))
         assert await process.stdout.readline() == b"> Bash: make\n"
-        adds(up, "followed.1", ToolResult("1", "ok"), Message("Done."))
+        adds(up, "followed.1", ToolResult("1", "ok"), MessageEvent("Done."))
         async with up.board("ada") as board:
             accepted(await board.give_back("followed", "Enough."))
         assert (await process.communicate())[0] == b"  | ok\n\nDone.\n" and process.returncode == 0

@@ -8,62 +8,76 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.adapters.acp.conversation import AcpConversation
-from cluster.agents.adapters.base import Access, Account, Invocation
+from cluster.agents.adapters.base import AgentAccess, AgentInvocation, BillingAccount
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.names import to_agent_name
-from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
+from cluster.agents.policy.text import to_short_line
 from swoosh.state import AttemptRole
 
-_NOTES = {
+_PERMISSION_NOTES_BY_ROLE = {
     AttemptRole.WORK: "Other commands than {} may have to wait for a person's permission, "
     "perhaps for hours. Use your tools for reading and editing files where they are enough.",
     AttemptRole.REVIEW: "Other commands than {} may be refused. If so, judge without them.",
 }
 
 
-class Acp:
-    """The adapter for the ``words`` after ``acp``. If the program is one of ``agents``, what is known of it applies.
+class AcpAdapter:
+    """Runs the ACP agent whose command line is ``words``, the words after ``acp``.
+
+    If the program is one of ``agents``, that agent's own adapter supplies what SWOOSH knows about it.
 
     Raises:
-        ValueError: the words are no command, or there is no such program.
+        ValueError: the words are not a command, or the program does not exist.
     """
 
     def __init__(self, words: Sequence[str], agents: Mapping[str, type[CodingAgent]]) -> None:
-        self._allows_commands = ALLOW_COMMANDS in words[:1]
+        self._allows_commands = ALLOW_COMMANDS_FLAG in words[:1]
         words = words[self._allows_commands :]
         if not words or words[0].startswith("-"):
             raise ValueError(
-                f"--agent takes 'acp [{ALLOW_COMMANDS}] COMMAND', where COMMAND starts an agent that speaks the Agent "
+                f"--agent takes 'acp [{ALLOW_COMMANDS_FLAG}] COMMAND', "
+                "where COMMAND starts an agent that speaks the Agent "
                 "Client Protocol, as in --agent 'acp gemini --acp'"
             )
         program = shutil.which(words[0])
         if program is None:
-            raise ValueError(f"there is no program {short_line(words[0])}; install it, or give its path")
+            raise ValueError(f"there is no program {to_short_line(words[0])}; install it, or give its path")
         self.words, self.name = (str(Path(program).absolute()), *words[1:]), to_agent_name(program)
         self.known = agents[self.name](self.words[0]) if self.name in agents else None
 
-    def shell(self, offered: ShellAccess) -> ShellAccess:
-        """Unless all commands are allowed, it depends on the agent and on the person who answers."""
+    def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
+        """Return ``ANY`` if all commands are allowed.
+
+        Otherwise return ``UNKNOWN``, because access depends on the agent and on the person who answers its requests.
+        """
         return ShellAccess.ANY if self._allows_commands or offered is ShellAccess.ANY else ShellAccess.UNKNOWN
 
-    def invocation(self, job: AgentJob, scratch: Path, argument: str, access: Access) -> Invocation:
-        """The command as it was given. A known agent gets its usual variables, and may write its usual folders."""
-        usual = self.known.invocation(job, scratch, argument, access) if self.known else Invocation(self.words)
+    def build_invocation(self, job: AgentJob, scratch: Path, argument: str, access: AgentAccess) -> AgentInvocation:
+        """Use the command as it was given. A known agent gets its usual variables, and may write to its usual
+        folders.
+        """
+        usual = (
+            self.known.build_invocation(job, scratch, argument, access) if self.known else AgentInvocation(self.words)
+        )
         granted = "the project's test command" + (", its tools and local git commands" if access.tools else "")
-        note = None if self.shell(access.shell) is ShellAccess.ANY else _NOTES[job.role].format(granted)
+        note = (
+            None
+            if self.resolve_shell_access(access.shell) is ShellAccess.ANY
+            else _PERMISSION_NOTES_BY_ROLE[job.role].format(granted)
+        )
         if note and job.plan_file:
             note += " The same holds for the agents that do the tasks."
         return replace(usual, words=self.words, note=note)
 
-    def account(self, checkout: Path | None) -> Account:
-        """Who pays, if the program is a known one."""
-        return self.known.account(checkout) if self.known else Account()
+    def detect_account(self, checkout: Path | None) -> BillingAccount:
+        """Return the account that pays for the model. It can be detected only for a known agent."""
+        return self.known.detect_account(checkout) if self.known else BillingAccount()
 
-    def own_sandbox(self, checkout: Path | None) -> None:
-        """The protocol does not tell."""
+    def detect_own_sandbox(self, checkout: Path | None) -> None:
+        """Return None, because the protocol does not report whether the agent has a sandbox."""
 
-    def reader(self) -> AcpConversation:
-        """The conversation of a new run."""
+    def create_reader(self) -> AcpConversation:
+        """Create the conversation for a new run."""
         return AcpConversation(self.name, self.known, allows_commands=self._allows_commands)

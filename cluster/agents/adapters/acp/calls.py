@@ -1,4 +1,4 @@
-"""What is known about one tool call. An agent tells it in parts, each of which replaces some of what came before."""
+"""Tracks the state of one tool call. An agent reports it in updates, each of which replaces some earlier fields."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ from dataclasses import dataclass, field, replace
 from acp import schema
 
 from cluster.agents.adapters.events import ToolCall, ToolResult
-from cluster.agents.adapters.tools import edit_diff, text_of, tool_call
+from cluster.agents.adapters.tools import build_tool_call, extract_content_text, format_edit_diff
 
-Part = schema.ToolCall | schema.ToolCallUpdate
+ToolCallReport = schema.ToolCall | schema.ToolCallUpdate
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
-    """A tool call. ``kind`` and ``status`` have the protocol's values, and ``paths`` are the files that it names."""
+class AcpToolCall:
+    """Holds the state of a tool call.
+
+    ``kind`` and ``status`` have the protocol's values, and ``paths`` are the files that the call names.
+    """
 
     id: str
     kind: str = "other"
@@ -27,8 +30,8 @@ class Call:
     text: str = ""
     output: object = field(default=None, repr=False)
 
-    def updated(self, part: Part) -> Call:
-        """The call with what this part says."""
+    def with_update(self, part: ToolCallReport) -> AcpToolCall:
+        """Return a copy of the call in which the fields that ``part`` reports are replaced."""
         content = part.content or ()
         edits = tuple(each for each in content if isinstance(each, schema.FileEditToolCallContent))
         blocks = [each.content.model_dump() for each in content if isinstance(each, schema.ContentToolCallContent)]
@@ -41,18 +44,18 @@ class Call:
             arguments=part.raw_input or self.arguments,
             paths=tuple(dict.fromkeys(named)) or self.paths,
             edits=edits or self.edits,
-            text=self.text if part.content is None else text_of(blocks),
+            text=self.text if part.content is None else extract_content_text(blocks),
             output=part.raw_output or self.output,
         )
 
     @property
-    def is_over(self) -> bool:
-        """Whether it has its result."""
+    def is_finished(self) -> bool:
+        """Return whether the call has completed or failed."""
         return self.status in ("completed", "failed")
 
     @property
     def command(self) -> str | None:
-        """The command among its arguments, if there is one."""
+        """Return the shell command in the call's arguments, or None if there is none."""
         match self.arguments:
             case {"command": str(command)}:
                 return command
@@ -63,21 +66,21 @@ class Call:
             case _:
                 return None
 
-    def started(self) -> ToolCall:
-        """The call as an event."""
+    def to_call_event(self) -> ToolCall:
+        """Convert the call to a ``ToolCall`` event."""
         tool = "shell" if self.kind == "execute" else "tool" if self.kind == "other" else self.kind
-        event = tool_call(tool, self.arguments, self.id)
+        event = build_tool_call(tool, self.arguments, self.id)
         if self.kind == "other" and event.subject and not self.command:
             event = replace(event, tool=self.title)
         if self.edits:
-            diff = "\n@@\n".join(edit_diff(each.old_text or "", each.new_text) for each in self.edits)
+            diff = "\n@@\n".join(format_edit_diff(each.old_text or "", each.new_text) for each in self.edits)
             return ToolCall(tool, ", ".join(self.paths), self.id, diff=diff)
         return replace(event, subject=self.command or event.subject or self.title)
 
-    def ended(self) -> ToolResult:
-        """Its result as an event."""
+    def to_result_event(self) -> ToolResult:
+        """Convert the call's result to a ``ToolResult`` event."""
         match self.output:
             case {"metadata": {"exit": int(code)}} | {"exit_code": int(code)} if abs(code) < 1 << 32:
                 return ToolResult(self.id, self.text, self.status == "failed" or code != 0, int(code))
             case _:
-                return ToolResult(self.id, self.text or text_of(self.output), self.status == "failed")
+                return ToolResult(self.id, self.text or extract_content_text(self.output), self.status == "failed")

@@ -1,4 +1,4 @@
-"""SWOOSH as the protocol's client: it follows an agent's updates, and answers its requests.
+"""Implements the client side of the Agent Client Protocol: it handles an agent's updates and answers its requests.
 
 It offers neither files nor terminals. SWOOSH runs outside the sandbox, so the agent has to use its own tools.
 """
@@ -9,25 +9,25 @@ from typing import Any
 
 from acp import RequestError, schema
 
-from cluster.agents.adapters.acp.calls import Call, Part
-from cluster.agents.adapters.acp.forms import fill_in
-from cluster.agents.adapters.acp.permissions import Permissions
-from cluster.agents.adapters.acp.requests import Requests
-from cluster.agents.adapters.acp.usage import Meter
-from cluster.agents.adapters.conversation import Context
-from cluster.agents.adapters.events import Denied, Message, Note, Thinking, ToolCall, ToolResult
+from cluster.agents.adapters.acp.calls import AcpToolCall, ToolCallReport
+from cluster.agents.adapters.acp.forms import fill_in_form
+from cluster.agents.adapters.acp.permissions import PermissionPolicy
+from cluster.agents.adapters.acp.requests import AgentRequestQueue
+from cluster.agents.adapters.acp.usage import UsageMeter
+from cluster.agents.adapters.conversation import ConversationContext
+from cluster.agents.adapters.events import CommandDenied, MessageEvent, NoteEvent, ThinkingEvent, ToolCall, ToolResult
 from cluster.agents.adapters.structured import REPLY_CHARS_MAX
-from cluster.agents.adapters.tools import text_of
+from cluster.agents.adapters.tools import extract_content_text
 from cluster.agents.interfaces import ShellAccess
 from swoosh.state import AttemptRole, RequestKind
 
-CAPABILITIES = schema.ClientCapabilities(
+CLIENT_CAPABILITIES = schema.ClientCapabilities(
     elicitation=schema.ElicitationCapabilities(form=schema.ElicitationFormCapabilities())
 )
-_CANCELLED = schema.RequestPermissionResponse(outcome=schema.DeniedOutcome(outcome="cancelled"))
-_ORDER = ("allow_once", "allow_always", "reject_once", "reject_always")
-_MARKS = {"pending": "[ ]", "in_progress": "[>]", "completed": "[x]"}
-_WISHES = {
+_CANCELLED_RESPONSE = schema.RequestPermissionResponse(outcome=schema.DeniedOutcome(outcome="cancelled"))
+_PERMISSION_OPTION_ORDER = ("allow_once", "allow_always", "reject_once", "reject_always")
+_PLAN_STATUS_MARKS = {"pending": "[ ]", "in_progress": "[>]", "completed": "[x]"}
+_ACTION_PHRASES_BY_KIND = {
     "execute": "run this command",
     "read": "read this",
     "search": "search this",
@@ -38,8 +38,8 @@ _WISHES = {
 }
 
 
-class Turn:
-    """What an agent has done since it was last prompted."""
+class TurnState:
+    """Tracks what an agent has done since it was last prompted."""
 
     def __init__(self) -> None:
         self.reply = ""
@@ -47,7 +47,7 @@ class Turn:
         self.has_begun = self.used_tools = self.is_cancelled = False
         self.was_refused = False
         """Its latest request for permission was denied, and it has begun no tool call since."""
-        self.calls: dict[str, Call] = {}
+        self.calls: dict[str, AcpToolCall] = {}
         """The tool calls that have no result yet."""
         self.shown: set[str] = set()
         """The ids of the tool calls that are in the transcript."""
@@ -55,75 +55,91 @@ class Turn:
         """The kind and id of the message or thought that the next chunk may continue."""
 
 
-class Client:
-    """The SDK calls these methods. ``is_gemini`` says that the title of a shell call is its command."""
+class AcpClient:
+    """Handles an agent's updates and requests. The SDK calls its public methods.
 
-    def __init__(self, context: Context, *, allows_commands: bool, is_gemini: bool) -> None:
+    ``is_gemini`` means that the title of a shell call is its command.
+    """
+
+    def __init__(self, context: ConversationContext, *, allows_commands: bool, is_gemini: bool) -> None:
         job, access = context.job, context.access
-        self.turn, self.requests, self.meter = Turn(), Requests(), Meter(reports_each_request=is_gemini)
+        self.turn, self.requests, self.meter = (
+            TurnState(),
+            AgentRequestQueue(),
+            UsageMeter(reports_each_request=is_gemini),
+        )
         self._emit, self._is_gemini, self._can_ask = context.emit, is_gemini, job.role is AttemptRole.WORK
         tools = (
             (*access.tools, job.acceptance) if access.shell is ShellAccess.TOOLS and job.acceptance else access.tools
         )
         allows_commands = allows_commands or access.shell is ShellAccess.ANY
-        self._permissions = Permissions(job.role, job.check, (access.folder, context.scratch), allows_commands, tools)
+        self._permissions = PermissionPolicy(
+            job.role, job.check, (access.folder, context.scratch), allows_commands, tools
+        )
         self._plans = 0
 
     async def session_update(self, session_id: str, update: object, **_: Any) -> None:
         """Turn an update into events."""
         match update:
             case schema.AgentMessageChunk() | schema.AgentThoughtChunk():
-                self._say(update)
+                self._handle_text_chunk(update)
             case schema.ToolCallStart() | schema.ToolCallProgress():
-                self._follow(update)
+                self._handle_tool_update(update)
             case schema.AgentPlanUpdate(entries=entries):
                 self._plans += 1
                 name, self.turn.speaking = f"swoosh-plan-{self._plans}", None
-                steps = "\n".join(f"{_MARKS[each.status]} {each.content}" for each in entries)
+                steps = "\n".join(f"{_PLAN_STATUS_MARKS[each.status]} {each.content}" for each in entries)
                 current = next((each.content for each in entries if each.status == "in_progress"), "")
                 self._emit(ToolCall("plan", current, name))
                 self._emit(ToolResult(name, steps))
             case schema.UsageUpdate():
-                self.meter.update(update)
+                self.meter.record_update(update)
             case _:
                 pass
 
     async def request_permission(
         self, session_id: str, tool_call: schema.ToolCallUpdate, options: list[schema.PermissionOption], **_: Any
     ) -> schema.RequestPermissionResponse:
-        """Grant it once if it needs no question. Otherwise a person answers for a worker, and a reviewer is denied."""
+        """Grant permission once if no person needs to be asked.
+
+        Otherwise ask a person for a worker, and deny a reviewer.
+        """
         turn = self.turn
         if turn.is_cancelled:
-            return _CANCELLED
-        call = self._known(tool_call).updated(tool_call)
-        self._show(call)
-        offered = sorted(options, key=lambda each: _ORDER.index(each.kind))
+            return _CANCELLED_RESPONSE
+        call = self._get_or_create_call(tool_call).with_update(tool_call)
+        self._emit_call_once(call)
+        offered = sorted(options, key=lambda each: _PERMISSION_OPTION_ORDER.index(each.kind))
         once = {each.kind: each for each in reversed(offered)}
         command = call.command or (call.title if self._is_gemini else None)
-        chosen = once.get("allow_once") if self._permissions.grants(call, command) else None
+        chosen = once.get("allow_once") if self._permissions.is_allowed(call, command) else None
         if chosen is None and self._can_ask and offered:
             choices = [(each.name, each.kind.startswith("allow")) for each in offered]
-            text = f"May the agent {_WISHES.get(call.kind, 'do this')}?"
-            chosen = offered[await self.requests.choose(RequestKind.PERMISSION, text, _detail(call), choices)]
+            text = f"May the agent {_ACTION_PHRASES_BY_KIND.get(call.kind, 'do this')}?"
+            chosen = offered[
+                await self.requests.ask_choice(RequestKind.PERMISSION, text, _format_permission_detail(call), choices)
+            ]
         elif chosen is None:
-            self._emit(Note("SWOOSH has denied this, because it needs a person's permission and cannot ask for it."))
-            self._emit(Denied(call.id))
+            self._emit(
+                NoteEvent("SWOOSH has denied this, because it needs a person's permission and cannot ask for it.")
+            )
+            self._emit(CommandDenied(call.id))
             chosen = once.get("reject_once")
         turn.was_refused = chosen is None or chosen.kind.startswith("reject")
         if chosen is None:
-            return _CANCELLED
+            return _CANCELLED_RESPONSE
         outcome = schema.AllowedOutcome(outcome="selected", option_id=chosen.option_id)
         return schema.RequestPermissionResponse(outcome=outcome)
 
     async def create_elicitation(
         self, message: str, mode: object, **_: Any
     ) -> schema.AcceptElicitationResponse | schema.DeclineElicitationResponse:
-        """Put a worker's questions to a person. A reviewer's are declined, and so is a request to open an address."""
+        """Pass a worker's questions to a person. Decline a reviewer's questions, and any request to open a URL."""
         values = None
         if self._can_ask and isinstance(mode, schema.ElicitationFormSessionMode | schema.ElicitationFormRequestMode):
-            values = await fill_in(self.requests, message, mode.requested_schema)
+            values = await fill_in_form(self.requests, message, mode.requested_schema)
         else:
-            self._emit(Note(f"SWOOSH cannot pass this question on, and has declined it: {message}"))
+            self._emit(NoteEvent(f"SWOOSH cannot pass this question on, and has declined it: {message}"))
         if values is None:
             return schema.DeclineElicitationResponse(action="decline")
         return schema.AcceptElicitationResponse(action="accept", content=values)
@@ -132,45 +148,48 @@ class Client:
         """Refuse. The SDK's default would answer as if a command had been started."""
         raise RequestError.method_not_found("terminal/create")
 
-    def _say(self, chunk: schema.AgentMessageChunk | schema.AgentThoughtChunk) -> None:
-        turn, text = self.turn, text_of(chunk.content.model_dump())
+    def _handle_text_chunk(self, chunk: schema.AgentMessageChunk | schema.AgentThoughtChunk) -> None:
+        turn, text = self.turn, extract_content_text(chunk.content.model_dump())
         speaking = (type(chunk), chunk.message_id)
         continues, turn.speaking, turn.has_begun = turn.speaking == speaking, speaking, True
-        kind = Thinking if isinstance(chunk, schema.AgentThoughtChunk) else Message
+        kind = ThinkingEvent if isinstance(chunk, schema.AgentThoughtChunk) else MessageEvent
         if not continues:
             self._emit(kind(""))  # ends the one before
         self._emit(kind(text, fragment=True))
-        if kind is Message:
+        if kind is MessageEvent:
             turn.reply = (turn.reply + ("" if continues or not turn.reply else "\n") + text)[-REPLY_CHARS_MAX:]
 
-    def _known(self, part: Part) -> Call:
-        return self.turn.calls.get(part.tool_call_id) or Call(part.tool_call_id)
+    def _get_or_create_call(self, part: ToolCallReport) -> AcpToolCall:
+        return self.turn.calls.get(part.tool_call_id) or AcpToolCall(part.tool_call_id)
 
-    def _follow(self, part: Part) -> None:
-        """A call is shown when it starts to run, because its arguments may still be missing while it is pending."""
+    def _handle_tool_update(self, part: ToolCallReport) -> None:
+        """Apply an update to a tool call.
+
+        Show the call only once it starts to run, because its arguments may still be missing while it is pending.
+        """
         turn = self.turn
         if part.tool_call_id in turn.shown and part.tool_call_id not in turn.calls:
             return  # a late word about a call that is over
-        call = turn.calls[part.tool_call_id] = self._known(part).updated(part)
+        call = turn.calls[part.tool_call_id] = self._get_or_create_call(part).with_update(part)
         turn.has_begun = True
         if call.status != "pending" or call.command:
-            self._show(call)
-        if call.is_over:
+            self._emit_call_once(call)
+        if call.is_finished:
             del turn.calls[call.id]
             turn.speaking = None
-            self._emit(call.ended())
+            self._emit(call.to_result_event())
 
-    def _show(self, call: Call) -> None:
+    def _emit_call_once(self, call: AcpToolCall) -> None:
         turn = self.turn
         if call.id not in turn.shown:
             turn.shown.add(call.id)
             turn.calls.setdefault(call.id, call)
             turn.reply, turn.speaking, turn.was_refused, turn.has_begun, turn.used_tools = "", None, False, True, True
-            self._emit(call.started())
+            self._emit(call.to_call_event())
 
 
-def _detail(call: Call) -> str:
-    """All that a person needs to know about a call in order to permit it."""
-    event = call.started()
+def _format_permission_detail(call: AcpToolCall) -> str:
+    """Describe a tool call in enough detail for a person to decide whether to permit it."""
+    event = call.to_call_event()
     others = [path for path in call.paths if path not in event.subject and call.kind != "execute"]
     return "\n".join(filter(None, (event.subject, *others, event.detail, event.diff)))

@@ -1,7 +1,8 @@
-"""One run of an agent that speaks the protocol: the handshake, a session, and a turn for each prompt.
+"""Conducts one run of an ACP agent: the handshake, a session, and a turn for each prompt.
 
 The protocol has no way to add a message to a running turn. So the turn is cancelled between two tool calls, and the
-message begins the next one. Some agents forget a cancelled turn altogether, so its prompt is sent again with it.
+message begins the next one. Some agents forget a cancelled turn altogether, so its prompt is sent again with the
+message.
 """
 
 from __future__ import annotations
@@ -16,41 +17,45 @@ from acp import RequestError, schema
 from acp.connection import StreamDirection, StreamEvent
 
 from cluster.agents import process
-from cluster.agents.adapters.acp.client import CAPABILITIES, Client, Turn
-from cluster.agents.adapters.acp.transport import PipeTransport, is_message
-from cluster.agents.adapters.conversation import Context, Conversation, introduced
-from cluster.agents.adapters.errors import known_error, service_error, unavailability
-from cluster.agents.adapters.events import Error, Event, Printed
+from cluster.agents.adapters.acp.client import CLIENT_CAPABILITIES, AcpClient, TurnState
+from cluster.agents.adapters.acp.transport import PipeTransport, is_protocol_message
+from cluster.agents.adapters.conversation import Conversation, ConversationContext, format_person_messages
+from cluster.agents.adapters.errors import classify_service_error, explain_unavailability, find_known_error
+from cluster.agents.adapters.events import AgentEvent, ErrorEvent, PrintedLine
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.policy import text
-from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
-from cluster.runtime.clock import done_by
-from cluster.runtime.together import end_all
-from swoosh.state import AgentRequest, AttemptCause, Usage
+from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
+from cluster.runtime.clock import wait_until_deadline
+from cluster.runtime.together import cancel_and_wait
+from swoosh.state import AgentInputRequest, AttemptCause, Usage
 
-START_SECONDS = 180.0
-"""For the handshake and the session. A command such as `npx` may first install the agent."""
-TOOL_SECONDS = 30.0
-"""How long a message waits for a running tool call to end."""
-EXIT_SECONDS = 2.0
-"""How long the program has to end by itself after the last turn."""
+SESSION_START_TIMEOUT_SECONDS = 180.0
+"""Limits the time for the handshake and for creating the session. A command such as `npx` may first install the
+agent.
+"""
+TOOL_CALL_WAIT_SECONDS = 30.0
+"""Limits how long a person's message waits for a running tool call to end."""
+EXIT_GRACE_SECONDS = 2.0
+"""The program has this long to exit by itself after the last turn."""
 _NUDGES_MAX, _ERROR_CHARS = 3, 400
-_CAUSES = {-32000: AttemptCause.LOGIN, -32003: AttemptCause.LIMIT, -32004: AttemptCause.OUTAGE}
-_STOPS = {
+_CAUSES_BY_ERROR_CODE = {-32000: AttemptCause.LOGIN, -32003: AttemptCause.LIMIT, -32004: AttemptCause.OUTAGE}
+_STOP_REASON_MESSAGES = {
     "refusal": "the model refused to go on",
     "max_tokens": "the model reached its limit of tokens",
     "max_turn_requests": "the agent reached its limit of requests for one prompt",
     "cancelled": "the agent cancelled its own work",
 }
-_GO_ON = "That was not permitted. Go on without it, and end as the task's instructions say."
-_AGAIN = "You were interrupted. If you have already worked on this, the files in this folder have that work."
+_CONTINUE_AFTER_DENIAL_PROMPT = "That was not permitted. Go on without it, and end as the task's instructions say."
+_INTERRUPTION_NOTE = (
+    "You were interrupted. If you have already worked on this, the files in this folder have that work."
+)
 
 # The SDK would print a traceback, with the agent's unscrubbed text, for each notification that it does not know.
 logging.getLogger("acp").setLevel(logging.CRITICAL)
 
 
 class AcpConversation(Conversation):
-    """Talks with the program ``name``. ``known`` is its own adapter, if SWOOSH has one."""
+    """Exchanges ACP messages with the program ``name``. ``known`` is that program's own adapter, if SWOOSH has one."""
 
     def __init__(self, name: str, known: CodingAgent | None, *, allows_commands: bool) -> None:
         self._known, self._allows_commands = known, allows_commands
@@ -58,14 +63,14 @@ class AcpConversation(Conversation):
         self._login = known.login if known else f"Start `{name}` yourself and log in, or give it a valid key."
         self._transport = PipeTransport()
         self.pipes = self._transport.pipes
-        self._client: Client | None = None
+        self._client: AcpClient | None = None
         self._messages: list[str] = []
         """Those that are accepted and not yet sent."""
         self._printed: list[str] = []
         """The last lines that were no part of the protocol."""
         self._has_session = self._is_finished = False
-        self._error: Error | None = None
-        self._retrying: Error | None = None
+        self._error: ErrorEvent | None = None
+        self._retrying: ErrorEvent | None = None
         """What the agent has logged since its last message, if it waits to try again."""
         self._turn_usage: object = None
         self._stop_ms: int | None = None
@@ -73,151 +78,165 @@ class AcpConversation(Conversation):
 
     # --- for the launcher ---------------------------------------------------------------------------------------------
 
-    async def talk(self, context: Context) -> None:
-        """Give the agent its task and people's messages, and close its input when it has finished."""
+    async def converse(self, context: ConversationContext) -> None:
+        """Send the agent its task and people's messages, and close its input when it has finished."""
         is_gemini = self._known is not None and self._known.name == "gemini"
-        client = self._client = Client(context, allows_commands=self._allows_commands, is_gemini=is_gemini)
+        client = self._client = AcpClient(context, allows_commands=self._allows_commands, is_gemini=is_gemini)
         agent = acp.connect_to_agent(
-            cast("acp.Client", client), self._transport, use_unstable_protocol=True, observers=[self._observe]
+            cast("acp.Client", client),
+            self._transport,
+            use_unstable_protocol=True,
+            observers=[self._capture_turn_usage],
         )
-        self._stop_ms = _in_ms(context, START_SECONDS)
+        self._stop_ms = _epoch_ms_after(context, SESSION_START_TIMEOUT_SECONDS)
         try:
-            session = await self._begin(agent, context)
+            session = await self._start_session(agent, context)
             self._has_session, self._stop_ms = True, None
-            await self._work(agent, client, session, context)
+            await self._run_turns(agent, client, session, context)
         except RequestError as error:
-            self._error = _refusal(error, _in_ms(context, 0))
+            self._error = _convert_request_error(error, _epoch_ms_after(context, 0))
         except ValueError as error:  # also the SDK's errors of validation
-            self._error = Error(f"its answer does not fit the protocol: {text.short_line(str(error), _ERROR_CHARS)}")
+            self._error = ErrorEvent(
+                f"its answer does not fit the protocol: {text.to_short_line(str(error), _ERROR_CHARS)}"
+            )
         except ConnectionError:
             return  # the program has ended, and ``conclude`` says how
         finally:
-            self._stop_ms = _in_ms(context, EXIT_SECONDS)
+            self._stop_ms = _epoch_ms_after(context, EXIT_GRACE_SECONDS)
             self.pipes.close()
             await agent.close()
         self._is_finished = True
         if self._error:
             context.emit(self._error)
 
-    def hang_up(self) -> None:
-        """The program has ended."""
-        self._transport.end()
+    def handle_exit(self) -> None:
+        """End the stream of incoming messages, because the program has exited."""
+        self._transport.end_incoming()
 
-    def tell(self, text: str) -> bool:
-        """Accept a message while the agent works."""
+    def send_message(self, text: str) -> bool:
+        """Queue a person's message for the agent. Return False unless the agent is working."""
         if is_working := self._has_session and self.pipes.is_open:
             self._messages.append(text)
         return is_working
 
     @property
-    def unread(self) -> list[str]:
-        """The messages that were not sent, because the run has failed."""
+    def unread_messages(self) -> list[str]:
+        """Return the messages that were not sent because the run failed."""
         return self._messages
 
     @property
-    def request(self) -> AgentRequest | None:
-        """What the agent waits for a person to answer, if anything."""
-        return self._client.requests.first if self._client else None
+    def pending_request(self) -> AgentInputRequest | None:
+        """Return the request that the agent is waiting for a person to answer, if there is one."""
+        return self._client.requests.current_request if self._client else None
 
-    def answer(self, number: int, answer: str) -> str | None:
-        """Pass on the answer to a request."""
-        return self._client.requests.answer(number, answer) if self._client else None
+    def answer_request(self, number: int, answer: str) -> str | None:
+        """Pass a person's answer to the pending request."""
+        return self._client.requests.answer_request(number, answer) if self._client else None
 
     @property
     def usage(self) -> Usage:
-        """What the run has used so far."""
+        """Return the run's usage so far."""
         return self._client.meter.usage if self._client else Usage()
 
-    def read(self, line: str, now_ms: int) -> list[Event]:
-        """A line of the program's output. The messages of the protocol have already come through the pipe."""
-        if is_message(line):
+    def parse_line(self, line: str, now_ms: int) -> list[AgentEvent]:
+        """Convert a line of the program's output to events.
+
+        Skip protocol messages, which have already come through the pipe.
+        """
+        if is_protocol_message(line):
             self._retrying = None
             return []
         self._printed = [*self._printed[-text.LINES :], line[:_ERROR_CHARS]]
-        error = self._known.logged_error(line, now_ms) if self._known else None
+        error = self._known.parse_logged_error(line, now_ms) if self._known else None
         self._retrying = error or self._retrying
-        return [error or Printed(line)]
+        return [error or PrintedLine(line)]
 
-    def is_hopeless(self, now_ms: int) -> bool:
-        """Whether the program has not begun in time, or stays although all is done."""
+    def should_stop(self, now_ms: int) -> bool:
+        """Return whether the program has failed to start a session in time, or has not exited after finishing."""
         return self._stop_ms is not None and now_ms >= self._stop_ms
 
-    def conclude(self, ended: Exit, tail: str, now_ms: int) -> Run:
-        """What is known about the finished run. Once the agent has finished, its exit code means nothing."""
+    def build_result(self, ended: CommandExit, tail: str, now_ms: int) -> FinishedAgentRun:
+        """Build the result of the finished run. Ignore the exit code if the agent finished its conversation."""
         error, printed = self._error, "\n".join(self._printed)
         if self._is_finished:
-            ended = Exit(Stop.EXITED, int(error is not None), ended.seconds)
+            ended = CommandExit(CommandEndCause.EXITED, int(error is not None), ended.seconds)
         else:
-            error = self._retrying or known_error(printed, [self._known.messages] if self._known else [], now_ms)
-        unavailable = unavailability(error, self._title, self._login) if error else None
-        said = text.head(error.message) or "an error without a message" if error else None
-        last = f" It printed: {last}" if (last := text.tail(printed, 3, _ERROR_CHARS)) else ""
+            error = self._retrying or find_known_error(printed, [self._known.messages] if self._known else [], now_ms)
+        unavailable = explain_unavailability(error, self._title, self._login) if error else None
+        error_message = text.sanitize_head(error.message) or "an error without a message" if error else None
+        last = f" It printed: {last}" if (last := text.sanitize_tail(printed, 3, _ERROR_CHARS)) else ""
         if not self._has_session and unavailable is None:
-            said = (
-                f"{self._title} did not begin a session of the Agent Client Protocol: {said or 'it gave no answer'}. "
+            error_message = (
+                f"{self._title} did not begin a session of the Agent Client Protocol: "
+                f"{error_message or 'it gave no answer'}. "
                 f"Check the command after `acp`; most agents need an argument such as --acp.{last}"
             )
-            unavailable = Unavailability(AttemptCause.UNKNOWN, said)
-        elif not self._is_finished and said is None and ended.stop is Stop.EXITED:
-            said = f"{self._title} {ended} before it had finished.{last}"
-        return Run(ended, self._client.turn.reply if self._client else "", True, said, unavailable, structured=True)
+            unavailable = AgentUnavailability(AttemptCause.UNKNOWN, error_message)
+        elif not self._is_finished and error_message is None and ended.stop is CommandEndCause.EXITED:
+            error_message = f"{self._title} {ended} before it had finished.{last}"
+        return FinishedAgentRun(
+            ended, self._client.turn.reply if self._client else "", True, error_message, unavailable, structured=True
+        )
 
     # --- the protocol -------------------------------------------------------------------------------------------------
 
-    async def _begin(self, agent: acp.Agent, context: Context) -> str:
-        """Shake hands, and return the id of a new session."""
-        about = await agent.initialize(acp.PROTOCOL_VERSION, client_capabilities=CAPABILITIES)
+    async def _start_session(self, agent: acp.Agent, context: ConversationContext) -> str:
+        """Perform the handshake, and return the id of a new session."""
+        about = await agent.initialize(acp.PROTOCOL_VERSION, client_capabilities=CLIENT_CAPABILITIES)
         if about.protocol_version != acp.PROTOCOL_VERSION:
             raise ValueError(f"it speaks version {about.protocol_version}, and SWOOSH version {acp.PROTOCOL_VERSION}")
         return (await agent.new_session(cwd=str(context.access.folder), mcp_servers=[])).session_id
 
-    async def _work(self, agent: acp.Agent, client: Client, session: str, context: Context) -> None:
-        """Prompt the agent until a turn ends and no message waits."""
+    async def _run_turns(self, agent: acp.Agent, client: AcpClient, session: str, context: ConversationContext) -> None:
+        """Prompt the agent until a turn ends and no message is waiting."""
         prompt, nudges = context.prompt, 0
         while True:
-            reason, was_interrupted = await self._turn(agent, client, session, prompt, context)
+            reason, was_interrupted = await self._run_turn(agent, client, session, prompt, context)
             if was_interrupted:
-                prompt = f"{prompt}\n\n{_AGAIN} {introduced(*self._messages)}"
+                prompt = f"{prompt}\n\n{_INTERRUPTION_NOTE} {format_person_messages(*self._messages)}"
             elif reason != "end_turn" and not (reason == "cancelled" and client.turn.was_refused):
-                self._error = Error(_STOPS[reason])
+                self._error = ErrorEvent(_STOP_REASON_MESSAGES[reason])
                 return
             elif self._messages:
-                prompt = introduced(*self._messages)
+                prompt = format_person_messages(*self._messages)
             elif client.turn.was_refused and not client.turn.reply.strip() and nudges < _NUDGES_MAX:
-                prompt, nudges = _GO_ON, nudges + 1  # some agents end their turn at a refusal, as if they were done
+                prompt, nudges = (
+                    _CONTINUE_AFTER_DENIAL_PROMPT,
+                    nudges + 1,
+                )  # some agents end their turn at a refusal, as if they were done
             else:
                 return
             self._messages = []
 
-    async def _turn(
-        self, agent: acp.Agent, client: Client, session: str, prompt: str, context: Context
+    async def _run_turn(
+        self, agent: acp.Agent, client: AcpClient, session: str, prompt: str, context: ConversationContext
     ) -> tuple[str, bool]:
-        """Returns why the turn has stopped, and whether it was cancelled for a message."""
-        clock, turn, self._turn_usage = context.clock, Turn(), None
-        client.turn, told = turn, None
+        """Run one turn. Return its stop reason, and whether it was cancelled to deliver a message."""
+        clock, turn, self._turn_usage = context.clock, TurnState(), None
+        client.turn, waiting_since = turn, None
         block = schema.TextContentBlock(type="text", text=prompt.encode(errors="replace").decode())
         answer = asyncio.ensure_future(agent.prompt(session_id=session, prompt=[block]))
         try:
-            while not await done_by(clock, clock.monotonic() + process.POLL_SECONDS, answer):
-                if turn.is_cancelled or not self._messages or self.request:
-                    told = None
+            while not await wait_until_deadline(clock, clock.monotonic() + process.POLL_SECONDS, answer):
+                if turn.is_cancelled or not self._messages or self.pending_request:
+                    waiting_since = None
                     continue
-                told = told or clock.monotonic()
-                if (turn.has_begun and not turn.calls) or clock.monotonic() - told >= TOOL_SECONDS:
+                waiting_since = waiting_since or clock.monotonic()
+                if (turn.has_begun and not turn.calls) or clock.monotonic() - waiting_since >= TOOL_CALL_WAIT_SECONDS:
                     turn.is_cancelled = True
                     await agent.cancel(session_id=session)
             reason = answer.result().stop_reason
         except RequestError as error:
-            if not turn.is_cancelled or _refusal(error, _in_ms(context, 0)).cause:
+            if not turn.is_cancelled or _convert_request_error(error, _epoch_ms_after(context, 0)).cause:
                 raise
             reason = "cancelled"  # some agents report the cancellation as an error
         finally:
-            await end_all([answer])
+            await cancel_and_wait([answer])
             client.meter.end_turn(self._turn_usage, used_tools=turn.used_tools)
         return reason, turn.is_cancelled and reason in ("cancelled", "end_turn")
 
-    def _observe(self, event: StreamEvent) -> None:
-        """Agents report the usage of a turn in a member that the SDK leaves out."""
+    def _capture_turn_usage(self, event: StreamEvent) -> None:
+        """Save a turn's usage from the raw response. Agents report it in a field that the SDK leaves out."""
         match event.message:
             case {"result": {"stopReason": _, "usage": usage}} if event.direction is StreamDirection.INCOMING:
                 self._turn_usage = usage
@@ -225,13 +244,18 @@ class AcpConversation(Conversation):
                 pass
 
 
-def _refusal(error: RequestError, now_ms: int) -> Error:
-    """An agent's answer that is an error. Some agents pass the service's HTTP status on as its code."""
+def _convert_request_error(error: RequestError, now_ms: int) -> ErrorEvent:
+    """Convert an agent's error response to an ``Error`` event.
+
+    Some agents use the service's HTTP status as the error code.
+    """
     message = f"{error} {json.dumps(error.data, ensure_ascii=False)}" if error.data else str(error)
     code = error.code if type(error.code) is int else 0
-    return service_error(message, now_ms, status=code if 400 <= code < 600 else None, cause=_CAUSES.get(code))
+    return classify_service_error(
+        message, now_ms, status=code if 400 <= code < 600 else None, cause=_CAUSES_BY_ERROR_CODE.get(code)
+    )
 
 
-def _in_ms(context: Context, seconds: float) -> int:
-    """The time in so many seconds, in milliseconds since 1970."""
+def _epoch_ms_after(context: ConversationContext, seconds: float) -> int:
+    """Return the time ``seconds`` from now, in milliseconds since 1970."""
     return context.clock.wall_us() // 1_000 + round(seconds * 1_000)

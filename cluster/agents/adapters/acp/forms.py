@@ -1,4 +1,4 @@
-"""Puts a form of an agent (the protocol's elicitation) to a person, as one question for each field."""
+"""Presents an agent's form (an ACP elicitation) to a person, as one question for each field."""
 
 from __future__ import annotations
 
@@ -9,57 +9,66 @@ from typing import Any
 
 from acp import schema
 
-from cluster.agents.adapters.acp.requests import Requests
+from cluster.agents.adapters.acp.requests import AgentRequestQueue
 from swoosh.regions.board.questions import CHOICES_MAX
 from swoosh.state import RequestKind
 
-Value = str | int | float | bool | list[str]
-_NONE = "-"
-_HINTS = {
+FieldValue = str | int | float | bool | list[str]
+_EMPTY_ANSWER = "-"
+_HINTS_BY_FIELD_TYPE = {
     "integer": "Answer with a whole number.",
     "number": "Answer with a number.",
     "array": "Put commas between several answers.",
 }
 
 
-async def fill_in(requests: Requests, message: str, form: schema.ElicitationSchema) -> dict[str, Value] | None:
-    """The values that a person gives, by field. None if the form only asks for consent, and they refuse it."""
+async def fill_in_form(
+    requests: AgentRequestQueue, message: str, form: schema.ElicitationSchema
+) -> dict[str, FieldValue] | None:
+    """Ask a person to fill in the form, and return the values by field name.
+
+    Return None if the form only asks for consent and the person refuses.
+    """
     if not form.properties:
-        refused = await requests.choose(RequestKind.QUESTION, message, "", [("Yes", False), ("No", False)])
+        refused = await requests.ask_choice(RequestKind.QUESTION, message, "", [("Yes", False), ("No", False)])
         return None if refused else {}
-    values: dict[str, Value] = {}
+    values: dict[str, FieldValue] = {}
     for name, about in form.properties.items():
         field = about.model_dump(exclude_none=True)
         title = field.get("title") or (name if len(form.properties) > 1 else None)
         text = "\n".join(dict.fromkeys(filter(None, (message, title, field.get("description")))))
-        value = await _value(requests, text, field, is_required=name in (form.required or ()))
+        value = await _ask_for_field(requests, text, field, is_required=name in (form.required or ()))
         if value is not None:
             values[name] = value
     return values
 
 
-async def _value(requests: Requests, text: str, field: Mapping[str, Any], *, is_required: bool) -> Value | None:
-    kind, options = field["type"], _options(field)
+async def _ask_for_field(
+    requests: AgentRequestQueue, text: str, field: Mapping[str, Any], *, is_required: bool
+) -> FieldValue | None:
+    kind, options = field["type"], _list_field_options(field)
     if kind != "array" and 0 < len(options) < CHOICES_MAX:
         choices = [*options, *([] if is_required else [("No answer", None)])]
-        return choices[await requests.choose(RequestKind.QUESTION, text, "", [(each[0], False) for each in choices])][1]
+        return choices[
+            await requests.ask_choice(RequestKind.QUESTION, text, "", [(each[0], False) for each in choices])
+        ][1]
     hints = (
         f"Choose from: {', '.join(label for label, _ in options)}." if options else None,
-        _HINTS.get(kind),
-        None if is_required else f"Answer {_NONE} to leave it empty.",
+        _HINTS_BY_FIELD_TYPE.get(kind),
+        None if is_required else f"Answer {_EMPTY_ANSWER} to leave it empty.",
     )
     detail = hint = " ".join(filter(None, hints))
     while True:
-        answer = (await requests.ask(text, detail)).strip()
-        if answer == _NONE and not is_required:
+        answer = (await requests.ask_question(text, detail)).strip()
+        if answer == _EMPTY_ANSWER and not is_required:
             return None
         with suppress(ValueError, KeyError):
-            return _parsed(answer, kind, options)
+            return _parse_answer(answer, kind, options)
         detail = f"That answer does not fit. {hint}"
 
 
-def _options(field: Mapping[str, Any]) -> list[tuple[str, Value]]:
-    """The label and value of each answer that a field offers."""
+def _list_field_options(field: Mapping[str, Any]) -> list[tuple[str, FieldValue]]:
+    """Return the label and value of each answer that a field offers."""
     if field["type"] == "boolean":
         return [("Yes", True), ("No", False)]
     offer = field.get("items", field)
@@ -67,8 +76,8 @@ def _options(field: Mapping[str, Any]) -> list[tuple[str, Value]]:
     return [(each["title"], each["const"]) for each in titled] or [(each, each) for each in offer.get("enum", ())]
 
 
-def _parsed(answer: str, kind: str, options: list[tuple[str, Value]]) -> Value:
-    """Raises ValueError or KeyError if the answer does not fit the field."""
+def _parse_answer(answer: str, kind: str, options: list[tuple[str, FieldValue]]) -> FieldValue:
+    """Convert an answer to the field's type. Raise ValueError or KeyError if it does not fit the field."""
     if kind == "integer":
         return int(answer)
     if kind == "number":

@@ -1,4 +1,4 @@
-"""For `swoosh doctor`: finds out whether a command speaks the protocol, without a prompt and so without any tokens."""
+"""Checks for `swoosh doctor` whether a command speaks ACP. It sends no prompt, and so uses no tokens."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from tempfile import TemporaryDirectory
 import acp
 
 from cluster.agents import process
-from cluster.agents.adapters.acp.adapter import Acp
-from cluster.agents.adapters.acp.client import Client
-from cluster.agents.adapters.acp.conversation import START_SECONDS, AcpConversation
-from cluster.agents.adapters.base import Access
-from cluster.agents.adapters.conversation import Context, talking
+from cluster.agents.adapters.acp.adapter import AcpAdapter
+from cluster.agents.adapters.acp.client import AcpClient
+from cluster.agents.adapters.acp.conversation import SESSION_START_TIMEOUT_SECONDS, AcpConversation
+from cluster.agents.adapters.base import AgentAccess
+from cluster.agents.adapters.conversation import ConversationContext, open_conversation
 from cluster.agents.interfaces import AgentIdentity, AgentJob, PreparedCommand, ShellAccess
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole
 
 
-class _Handshake(AcpConversation):
-    async def _work(self, agent: acp.Agent, client: Client, session: str, context: Context) -> None:
+class _HandshakeOnlyConversation(AcpConversation):
+    async def _run_turns(self, agent: acp.Agent, client: AcpClient, session: str, context: ConversationContext) -> None:
         """Send no prompt."""
 
 
-async def why_unusable(adapter: Acp, clock: Clock) -> str | None:
-    """Begin a session in an empty folder. Returns why that failed and what to do, or None if it worked.
+async def diagnose_handshake(adapter: AcpAdapter, clock: Clock) -> str | None:
+    """Start a session in an empty folder. Return why that failed and what to do, or None if it worked.
 
     Raises:
         OSError: the program could not be started.
     """
-    conversation = _Handshake(adapter.name, adapter.known, allows_commands=False)
+    conversation = _HandshakeOnlyConversation(adapter.name, adapter.known, allows_commands=False)
     job = AgentJob(
         AttemptRole.REVIEW, AgentIdentity("doctor", "doctor"), task="", title="", prompt="", check="", log_name=""
     )
@@ -39,21 +39,22 @@ async def why_unusable(adapter: Acp, clock: Clock) -> str | None:
         return clock.wall_us() // 1_000
 
     def read(line: str) -> None:
-        conversation.read(line, now_ms())
+        conversation.parse_line(line, now_ms())
 
     with TemporaryDirectory() as name:
         folder = Path(name)
         output = process.OutputFile(folder / "output", read)
-        async with talking(
-            conversation, Context(job, "", Access(ShellAccess.NONE, folder), folder, clock, lambda _: None)
+        async with open_conversation(
+            conversation,
+            ConversationContext(job, "", AgentAccess(ShellAccess.NONE, folder), folder, clock, lambda _: None),
         ) as pipes:
             ended = await process.run_command(
                 PreparedCommand(adapter.words, folder, {**os.environ, "PWD": name}),
                 output=output,
-                seconds=START_SECONDS,
+                seconds=SESSION_START_TIMEOUT_SECONDS,
                 clock=clock,
                 stdin=pipes,
-                is_hopeless=lambda: conversation.is_hopeless(now_ms()),
+                is_hopeless=lambda: conversation.should_stop(now_ms()),
             )
-        run = conversation.conclude(ended, output.raw_tail(), now_ms())
+        run = conversation.build_result(ended, output.raw_tail(), now_ms())
     return run.unavailable.message if run.unavailable else None

@@ -1,8 +1,8 @@
-"""Decides which of an agent's requests for permission need no person.
+"""Decides which of an agent's permission requests are granted without asking a person.
 
-They are what the other adapters allow too: reading and editing in the workspace, the check, the project's tools, and
-commands that only look at the workspace. This saves questions, and is no defence against an agent: one that may edit
-the tests and run the check can run anything. The sandbox is what limits it.
+It grants what the other adapters allow too: reading and editing in the workspace, the check, the project's tools, and
+commands that only read the workspace. This saves questions, but is no defence against an agent: one that may edit the
+tests and run the check can run anything. The sandbox is what limits it.
 """
 
 from __future__ import annotations
@@ -13,25 +13,25 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.adapters.acp.calls import Call
+from cluster.agents.adapters.acp.calls import AcpToolCall
 from swoosh.state import AttemptRole
 
-_LOOKING = (
+_READ_ONLY_COMMANDS = (
     *(("cat",), ("cd",), ("grep",), ("head",), ("ls",), ("pwd",), ("tail",), ("wc",)),
     *(("git", "diff"), ("git", "log"), ("git", "show"), ("git", "status")),
 )
 _COMMAND_CHARS_MAX = 10_000
-"""Splitting a command into words takes quadratic time."""
-_BETWEEN_COMMANDS = re.compile(r"&&|\|\||[;|]")
-_INTERPRETED = re.compile(r"[$`\\<>&(){}#\n\r]|(?<![\w^])~")
-"""With these, a shell does more than pass words to a program."""
-_PRIVATE = re.compile(r"\.git|\.env(?:\..*)?")
-"""Agents ask about these on purpose."""
+"""Longer commands are not parsed, because splitting a command into words takes quadratic time."""
+_COMMAND_SEPARATOR_PATTERN = re.compile(r"&&|\|\||[;|]")
+_SHELL_SYNTAX_PATTERN = re.compile(r"[$`\\<>&(){}#\n\r]|(?<![\w^])~")
+"""Matches the characters that make a shell do more than pass arguments to a program."""
+_SENSITIVE_NAME_PATTERN = re.compile(r"\.git|\.env(?:\..*)?")
+"""Matches the names of files for which agents deliberately ask permission."""
 
 
 @dataclass(frozen=True, slots=True)
-class Permissions:
-    """What an agent may do in ``folders``, the first of which is its workspace, without asking a person."""
+class PermissionPolicy:
+    """Decides what an agent may do in ``folders`` without asking a person. The first folder is its workspace."""
 
     role: AttemptRole
     check: str
@@ -39,9 +39,12 @@ class Permissions:
     allows_commands: bool
     tools: tuple[str, ...] = ()
 
-    def grants(self, call: Call, command: str | None) -> bool:
-        """Whether this call needs no question. ``command`` is what it runs, if that is known."""
-        if not all(map(self._is_inside, call.paths)):
+    def is_allowed(self, call: AcpToolCall, command: str | None) -> bool:
+        """Return whether the call is allowed without asking a person.
+
+        ``command`` is the command that it runs, if known.
+        """
+        if not all(map(self._is_allowed_path, call.paths)):
             return False
         match call.kind:
             case "think":
@@ -51,48 +54,57 @@ class Permissions:
             case "edit" | "delete" | "move":
                 return bool(call.paths) and self.role is AttemptRole.WORK
             case "execute":
-                return self.allows_commands or (command is not None and self._is_harmless(command.strip()))
+                return self.allows_commands or (command is not None and self._is_allowed_command(command.strip()))
             case _:
                 return False
 
-    def _is_harmless(self, command: str) -> bool:
-        """Whether it is the check, or consists of its parts, the project's tools, and commands that only look."""
+    def _is_allowed_command(self, command: str) -> bool:
+        """Return whether the command is the check, or consists only of parts of the check, the project's tools and
+        read-only commands.
+        """
         if command and command in (self.check.strip(), *self.tools):
             return True
-        parts = _simple_commands(command)
-        permitted = [each for line in (self.check, *self.tools) for each in _simple_commands(line)]
+        parts = _split_simple_commands(command)
+        permitted = [each for line in (self.check, *self.tools) for each in _split_simple_commands(line)]
         return bool(parts) and all(
-            any(_begins(words, each) for each in permitted) or self._looks(words) for words in parts
+            any(_has_prefix(words, each) for each in permitted) or self._is_read_only_command(words) for words in parts
         )
 
-    def _looks(self, words: tuple[str, ...]) -> bool:
+    def _is_read_only_command(self, words: tuple[str, ...]) -> bool:
         def is_local(word: str) -> bool:
             if word.startswith("-"):
                 return word != "-" and "/" not in word and not word.startswith("--out")
-            return self._is_inside(word)
+            return self._is_allowed_path(word)
 
-        return words != ("cd",) and any(_begins(words, each) for each in _LOOKING) and all(map(is_local, words[1:]))
+        return (
+            words != ("cd",)
+            and any(_has_prefix(words, each) for each in _READ_ONLY_COMMANDS)
+            and all(map(is_local, words[1:]))
+        )
 
-    def _is_inside(self, name: str) -> bool:
+    def _is_allowed_path(self, name: str) -> bool:
         try:
             path = Path(os.path.realpath(self.folders[0] / name))
         except ValueError:  # no file can have this name
             return False
         inside = (path.relative_to(top) for top in map(os.path.realpath, self.folders) if path.is_relative_to(top))
-        return any(not any(map(_PRIVATE.fullmatch, each.parts)) for each in inside)
+        return any(not any(map(_SENSITIVE_NAME_PATTERN.fullmatch, each.parts)) for each in inside)
 
 
-def _simple_commands(line: str) -> list[tuple[str, ...]]:
-    """The words of each command in a line; none at all unless each is only a program with its arguments."""
+def _split_simple_commands(line: str) -> list[tuple[str, ...]]:
+    """Split a line into the words of each command.
+
+    Return an empty list unless every command is only a program with its arguments.
+    """
     if len(line) > _COMMAND_CHARS_MAX:
         return []
-    parts = _BETWEEN_COMMANDS.split(re.sub(r" 2>&1(?=[ ;|]|$)", "", line))
+    parts = _COMMAND_SEPARATOR_PATTERN.split(re.sub(r" 2>&1(?=[ ;|]|$)", "", line))
     try:
         commands = [tuple(shlex.split(part)) for part in parts]
     except ValueError:  # the line was split inside quotation marks
         return []
-    return commands if all(commands) and not any(map(_INTERPRETED.search, parts)) else []
+    return commands if all(commands) and not any(map(_SHELL_SYNTAX_PATTERN.search, parts)) else []
 
 
-def _begins(words: tuple[str, ...], first: tuple[str, ...]) -> bool:
+def _has_prefix(words: tuple[str, ...], first: tuple[str, ...]) -> bool:
     return words[: len(first)] == first

@@ -11,10 +11,10 @@ from cluster.agents.process import Pipes
 
 
 class PipeTransport:
-    """The SDK's ``Transport``. Lines that are no messages of JSON-RPC are only logged."""
+    """Implements the SDK's ``Transport`` over pipes. Lines that are not JSON-RPC messages are only logged."""
 
     def __init__(self) -> None:
-        self.pipes = Pipes(self._take)
+        self.pipes = Pipes(self._enqueue_message)
         self._incoming: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def send(self, message: dict[str, Any]) -> None:
@@ -22,23 +22,23 @@ class PipeTransport:
         self.pipes.send(json.dumps(message))
 
     async def receive(self) -> dict[str, Any] | None:
-        """The next message, or None after the last one."""
+        """Return the next message, or None after the last one."""
         return await self._incoming.get()
 
     async def close(self) -> None:
-        """End the program's input."""
+        """Close the program's input."""
         self.pipes.close()
 
-    def end(self) -> None:
-        """No more messages will come."""
+    def end_incoming(self) -> None:
+        """Signal that no more messages will arrive."""
         self._incoming.put_nowait(None)
 
-    def _take(self, line: bytes) -> None:
+    def _enqueue_message(self, line: bytes) -> None:
         with suppress(ValueError, RecursionError):
             if isinstance(message := json.loads(line), dict) and "jsonrpc" in message:
                 self._incoming.put_nowait(message)
 
 
-def is_message(line: str) -> bool:
-    """Whether a line of the output, which may be cut off, belongs to the protocol."""
+def is_protocol_message(line: str) -> bool:
+    """Return whether a line of output, which may be truncated, is a JSON-RPC message."""
     return line.startswith("{") and '"jsonrpc"' in line

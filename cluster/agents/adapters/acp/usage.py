@@ -8,15 +8,15 @@ from typing import Any
 from acp import schema
 from msgspec.structs import replace
 
-from cluster.agents.adapters.structured import added, micros, total
+from cluster.agents.adapters.structured import add_usages, dollars_to_micros, sum_counts
 from swoosh.state import Usage
 
 
-class Meter:
-    """The usage of one session.
+class UsageMeter:
+    """Adds up the usage of one session.
 
-    With ``reports_each_request``, the agent tells the size of its context once after each request to the model. That is
-    what the request has used, and it counts as input until the turn's own report replaces it.
+    With ``reports_each_request``, the agent reports the size of its context once after each request to the model. That
+    size is what the request used, and it counts as input until the turn's own report replaces it.
     """
 
     def __init__(self, *, reports_each_request: bool) -> None:
@@ -30,34 +30,41 @@ class Meter:
 
     @property
     def usage(self) -> Usage:
-        """What has been used so far."""
-        return replace(self._session or added(self._turns, self._running), cost_micros=self._cost)
+        """Return the session's usage so far."""
+        return replace(self._session or add_usages(self._turns, self._running), cost_micros=self._cost)
 
-    def update(self, update: schema.UsageUpdate) -> None:
-        """Take a report that comes during a turn. A cost of 0 means that the agent does not know the model's price."""
+    def record_update(self, update: schema.UsageUpdate) -> None:
+        """Record a usage report that arrives during a turn.
+
+        A cost of 0 means that the agent does not know the model's price.
+        """
         self._context_tokens = update.used
         if update.cost and update.cost.currency == "USD":
-            self._cost = micros(update.cost.amount) or self._cost
+            self._cost = dollars_to_micros(update.cost.amount) or self._cost
         if update.cumulative_usage:
-            self._session = _tokens(update.cumulative_usage.model_dump(by_alias=True))
+            self._session = _parse_token_report(update.cumulative_usage.model_dump(by_alias=True))
         if self._reports_each_request:
-            self._running = added(self._running, Usage(input_tokens=update.used))
+            self._running = add_usages(self._running, Usage(input_tokens=update.used))
 
     def end_turn(self, report: object, *, used_tools: bool) -> None:
-        """Take the ``usage`` of the answer to a prompt.
+        """Record the ``usage`` field of the response to a prompt.
 
-        A turn with tool calls has several requests. If its report is no larger than the context, it has only the last
-        one, as OpenCode's does. That is left out, because an unknown figure is better than one that is far too low.
+        A turn with tool calls makes several requests. If its report is no larger than the context, it covers only the
+        last request, as OpenCode's does. Such a report is ignored, because an unknown figure is better than one that is
+        far too low.
         """
-        turn = _tokens(report) if isinstance(report, dict) else Usage()
+        turn = _parse_token_report(report) if isinstance(report, dict) else Usage()
         is_whole = turn.tokens and not (used_tools and (turn.input_tokens or 0) <= self._context_tokens)
-        self._turns, self._running = added(self._turns, turn if is_whole else self._running), Usage()
+        self._turns, self._running = add_usages(self._turns, turn if is_whole else self._running), Usage()
 
 
-def _tokens(report: Mapping[str, Any]) -> Usage:
-    """The total decides, because some agents leave cached tokens out of the input, or thinking out of the output."""
+def _parse_token_report(report: Mapping[str, Any]) -> Usage:
+    """Convert a token report to a ``Usage``.
+
+    The total takes precedence, because some agents leave cached tokens out of the input, or thinking out of the output.
+    """
     both, read, written, thought, cached = (
-        total(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")
+        sum_counts(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")
     )
     if both is None:
         return Usage(read, written, cached)

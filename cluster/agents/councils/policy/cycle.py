@@ -11,12 +11,12 @@ from typing import Any
 
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import Workers
-from cluster.agents.policy.text import counted
+from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.text import format_count_with_noun
 from swoosh import limits
 from swoosh.board_council import Attendance, BoardCouncil, Obstacle, Opening, is_running
-from swoosh.client.task_index import best_first
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.task_index import sort_by_rank
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, TaskState
 
 TRIAL_AGAIN_MS = 10 * 60_000
@@ -54,7 +54,7 @@ class Wait:
     seconds: float | None = None
 
 
-def decide_cycle_step(snapshot: Snapshot, *, is_content_current: bool) -> Propose | Ingest | RunTrial | Wait:
+def decide_cycle_step(snapshot: FullBoardSnapshot, *, is_content_current: bool) -> Propose | Ingest | RunTrial | Wait:
     """Decide what the project does next. ``is_content_current`` says that the pinned content is the branch's newest."""
     council = snapshot.board.council
     if council is None:
@@ -76,7 +76,7 @@ def decide_cycle_step(snapshot: Snapshot, *, is_content_current: bool) -> Propos
     return _finish_work(snapshot, council) if council.phase == "WORK" else _finish_review(snapshot, council)
 
 
-def _prepare(board: Seen, council: BoardCouncil) -> Propose | RunTrial | Wait | None:
+def _prepare(board: BoardSnapshot, council: BoardCouncil) -> Propose | RunTrial | Wait | None:
     """Return what is due before a plan can be locked on the pinned content, or None if nothing is."""
     trial, setup, content = council.trial, board.rules.setup or "", {"content_hash": council.content_hash}
     if trial is None or trial.setup != setup:
@@ -96,55 +96,60 @@ def _prepare(board: Seen, council: BoardCouncil) -> Propose | RunTrial | Wait | 
     return None
 
 
-def _lock_plan(snapshot: Snapshot, council: BoardCouncil) -> Propose | Wait:
+def _lock_plan(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | Wait:
     """Lock the tasks that are running or submitted, or can begin. In a full plan, those that wait come last."""
     board, tasks = snapshot.board, snapshot.board.tasks
-    begun = [name for name in board.in_state(TaskState.CLAIMED, TaskState.DONE) if council.can_plan(tasks[name], tasks)]
+    begun = [
+        name for name in board.list_in_states(TaskState.CLAIMED, TaskState.DONE) if council.can_plan(tasks[name], tasks)
+    ]
     moving = [name for name in begun if _is_moving(snapshot, council, tasks[name])]
     claimable = _list_claimable(snapshot, council)
     if not (moving or claimable or council.list_unsubmitted(tasks)):
         return Wait("a task that can begin", LOOK_SECONDS if board.unfinished else None)
-    ready = [name for name in best_first(tasks, board.ready) if council.can_plan(tasks[name], tasks)]
+    ready = [name for name in sort_by_rank(tasks, board.ready) if council.can_plan(tasks[name], tasks)]
     planned = list(dict.fromkeys((*moving, *claimable, *begun, *ready)))[: limits.PLANNED_TASKS_MAX]
     inputs = {**_list_pins(council), "cycle": council.cycle, "tasks": planned}
     return _propose_in(council.openings["plan"], "the plan window", "CYCLE_PLAN_LOCKED", inputs)
 
 
-def _finish_work(snapshot: Snapshot, council: BoardCouncil) -> Propose | Wait:
+def _finish_work(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | Wait:
     tasks = snapshot.board.tasks
     left = sum(is_running(task) for _, task in council.list_planned(tasks))
     obstacles = (council.find_obstacle(name, tasks[name]) for name in _list_claimable(snapshot, council))
     left += sum(each in (None, Obstacle.WINDOW) for each in obstacles)
     if left and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"the work on {counted(left, 'task')}")
+        return _wait_until_deadline(council, f"the work on {format_count_with_noun(left, 'task')}")
     return _propose_in(council.openings["review"], "the review window", "CYCLE_REVIEW_OPENED", {})
 
 
-def _finish_review(snapshot: Snapshot, council: BoardCouncil) -> Propose | Wait:
+def _finish_review(snapshot: FullBoardSnapshot, council: BoardCouncil) -> Propose | Wait:
     board, planned = snapshot.board, council.list_planned(snapshot.board.tasks)
     left = sum(_is_in_review(snapshot, council, task) for _, task in planned)
     if left and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"verdicts on {counted(left, 'task')}")
+        return _wait_until_deadline(council, f"verdicts on {format_count_with_noun(left, 'task')}")
     approved = ((name, task) for name, task in planned if council.is_approved(task, board.rules))
     inputs = {"submissions": [{"task": name, "commit": task.commit or task.evidence} for name, task in approved]}
     return _propose_in(council.openings["reverb"], "the reverb window", "CYCLE_WORK_ACCEPTED", inputs)
 
 
-def _finish_cycle(board: Seen, council: BoardCouncil) -> Propose | Wait:
+def _finish_cycle(board: BoardSnapshot, council: BoardCouncil) -> Propose | Wait:
     if (merging := council.list_merging(board.tasks)) and not council.is_past_deadline:
-        return _wait_until_deadline(council, f"the merge of {counted(len(merging), 'task')}")
+        return _wait_until_deadline(council, f"the merge of {format_count_with_noun(len(merging), 'task')}")
     if council.list_unsubmitted(board.tasks):
         return _propose_in(council.openings["reverb"], "the reverb window", "CYCLE_SUBMITTED", {})
     return _propose_in(council.next_window, "the next window", "CYCLE_ENDED", {})
 
 
-def _list_claimable(snapshot: Snapshot, council: BoardCouncil) -> list[str]:
+def _list_claimable(snapshot: FullBoardSnapshot, council: BoardCouncil) -> list[str]:
     """Return the tasks that an available member would claim if a plan allowed it, with the most urgent first."""
     board = snapshot.board
-    if supervision.hold(snapshot, council.now_ms):
+    if supervision.find_work_hold(snapshot, council.now_ms):
         return []
     tasks = (
-        (name, board.tasks[name]) for name in scheduler.claimable(board, Workers.of(snapshot.pools, council.now_ms))
+        (name, board.tasks[name])
+        for name in scheduler.list_claimable_tasks(
+            board, PresentWorkers.from_announced_pools(snapshot.pools, council.now_ms)
+        )
     )
     return [name for name, task in tasks if not task.goal and _has_available_worker(council, task)]
 
@@ -153,16 +158,16 @@ def _has_available_worker(council: BoardCouncil, task: BoardTask) -> bool:
     return any(seat.attendance is Attendance.AVAILABLE for seat in council.list_preferred_workers(task))
 
 
-def _is_moving(snapshot: Snapshot, council: BoardCouncil, task: BoardTask) -> bool:
+def _is_moving(snapshot: FullBoardSnapshot, council: BoardCouncil, task: BoardTask) -> bool:
     """Say whether a cycle would bring the running or submitted task nearer to its merge."""
     is_approved = council.is_approved(task, snapshot.board.rules)
     return is_running(task) or is_approved or _is_in_review(snapshot, council, task)
 
 
-def _is_in_review(snapshot: Snapshot, council: BoardCouncil, task: BoardTask) -> bool:
+def _is_in_review(snapshot: FullBoardSnapshot, council: BoardCouncil, task: BoardTask) -> bool:
     """Say whether members will decide the task's submission without a person."""
     rules = snapshot.board.rules
-    if not council.has_available_reviewers(task, rules) or supervision.hold(snapshot, council.now_ms):
+    if not council.has_available_reviewers(task, rules) or supervision.find_work_hold(snapshot, council.now_ms):
         return False
     return not scheduler.needs_a_person(task, rules, council)
 

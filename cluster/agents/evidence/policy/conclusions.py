@@ -12,8 +12,13 @@ from enum import StrEnum
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport, find_missing_tests
 from cluster.agents.evidence.policy.results import RunResult
-from cluster.agents.policy.attempts.replies import unverified_in
-from cluster.agents.policy.submissions.findings import Evidence, about, by_weight, finding
+from cluster.agents.policy.attempts.replies import parse_unverified_items
+from cluster.agents.policy.submissions.findings import (
+    SubmissionEvidence,
+    build_finding,
+    build_finding_if_any,
+    sort_findings_by_weight,
+)
 from swoosh.state import BoardTask, Finding, FindingKind, RunKind, RunOutcome
 
 SLOW_SECONDS = 300.0
@@ -33,14 +38,14 @@ class EvidenceMode(StrEnum):
 def find_attempt_findings(reply: str, denied: Sequence[str], ignored: Iterable[str]) -> Iterator[Finding]:
     """Yield the findings from an agent's last message, its denied commands, and its source files that git ignores."""
     counted = (command if times == 1 else f"{command} ({times} times)" for command, times in Counter(denied).items())
-    yield from about(FindingKind.IGNORED_SOURCES, ignored)
-    yield from about(FindingKind.UNVERIFIED, unverified_in(reply))
-    yield from about(FindingKind.DENIED_COMMANDS, counted)
+    yield from build_finding_if_any(FindingKind.IGNORED_SOURCES, ignored)
+    yield from build_finding_if_any(FindingKind.UNVERIFIED, parse_unverified_items(reply))
+    yield from build_finding_if_any(FindingKind.DENIED_COMMANDS, counted)
 
 
 def build_evidence(
     task: BoardTask, diff: ClassifiedDiff, results: RunResults, others: Iterable[Finding] = ()
-) -> Evidence:
+) -> SubmissionEvidence:
     """Return all findings and runs of a submission. Omit a finding from the diff if a run has settled the matter."""
     runs = _RunComparison(diff, results)
     findings = {each.kind: each for each in (*diff.findings(task), *runs.findings(), *others)}
@@ -51,7 +56,7 @@ def build_evidence(
     if runs.old_tests.passed or findings.keys() & {FindingKind.OLD_TESTS_FAIL, FindingKind.OLD_TESTS_BROKEN}:
         findings.pop(FindingKind.TESTS_CHANGED, None)
     recorded = tuple(results[kind].to_evidence_run(kind) for kind in RunKind if kind in results)
-    return Evidence(tuple(by_weight(findings.values())), recorded)
+    return SubmissionEvidence(tuple(sort_findings_by_weight(findings.values())), recorded)
 
 
 class _RunComparison:
@@ -70,19 +75,21 @@ class _RunComparison:
         yield from self._acceptance_findings()
         if not submission.passed:
             if RunKind.SUBMISSION in self._results:
-                yield finding(FindingKind.CHECK_UNKNOWN, self._explain_unknown_result())
+                yield build_finding(FindingKind.CHECK_UNKNOWN, self._explain_unknown_result())
             return
         yield from (by_names := list(self._compare_test_names()))
         yield from self._old_test_findings()
         old_settings = self._get_result(RunKind.OLD_SETTINGS)
         if base.passed and (old_settings.outcome is RunOutcome.FAILED or (old_settings.failed and by_names)):
-            yield finding(FindingKind.CHECK_WEAKENED, self._diff.settings)
+            yield build_finding(FindingKind.CHECK_WEAKENED, self._diff.settings)
         if self._is_untested():
-            yield from about(FindingKind.UNTESTED, self._diff.sources)
+            yield from build_finding_if_any(FindingKind.UNTESTED, self._diff.sources)
         if submission.outcome is RunOutcome.FLAKY:
-            yield finding(FindingKind.FLAKY)
+            yield build_finding(FindingKind.FLAKY)
         always = set(base.rewritten) - set(self._diff.paths)  # the merger warns about these once, for all tasks
-        yield from about(FindingKind.FILES_REWRITTEN, (path for path in submission.rewritten if path not in always))
+        yield from build_finding_if_any(
+            FindingKind.FILES_REWRITTEN, (path for path in submission.rewritten if path not in always)
+        )
 
     def _explain_unknown_result(self) -> list[str]:
         if not self._submission.failed:
@@ -94,11 +101,13 @@ class _RunComparison:
         if isinstance(after, RunnerReport):
             failing = (*after.failed, *after.broken)
             lost = find_missing_tests((*before.passed, *before.failed), (*after.passed, *after.failed))
-            yield from about(FindingKind.TESTS_LOST, lost)
+            yield from build_finding_if_any(FindingKind.TESTS_LOST, lost)
             usual = (*before.failed, *before.broken) if self._base.passed else ()
-            yield from about(FindingKind.FAILURES_IGNORED, find_missing_tests(failing, usual))
+            yield from build_finding_if_any(FindingKind.FAILURES_IGNORED, find_missing_tests(failing, usual))
         elif before.passed or before.failed:
-            yield finding(FindingKind.REPORT_MISSING if after is NoReport.MISSING else FindingKind.REPORT_UNREADABLE)
+            yield build_finding(
+                FindingKind.REPORT_MISSING if after is NoReport.MISSING else FindingKind.REPORT_UNREADABLE
+            )
 
     def _old_test_findings(self) -> Iterator[Finding]:
         """Yield the findings from running the old tests on the new code.
@@ -110,11 +119,11 @@ class _RunComparison:
         passed_before = set(base.tests.passed)
         is_sound = base.passed and not base.tests.failed
         if failing := [name for name in old.tests.failed if old.failed and (is_sound or name in passed_before)]:
-            yield finding(FindingKind.OLD_TESTS_FAIL, failing)
+            yield build_finding(FindingKind.OLD_TESTS_FAIL, failing)
         elif base.passed and edited and old.outcome is RunOutcome.BUILD_FAILED:
-            yield finding(FindingKind.OLD_TESTS_BROKEN, old.tests.broken or edited)
+            yield build_finding(FindingKind.OLD_TESTS_BROKEN, old.tests.broken or edited)
         elif base.passed and old.failed and not isinstance(old.report, RunnerReport):
-            yield from about(FindingKind.OLD_TESTS_FAIL, edited)
+            yield from build_finding_if_any(FindingKind.OLD_TESTS_FAIL, edited)
 
     def _is_untested(self) -> bool:
         without_work = self._get_result(RunKind.NEW_TESTS) if self._diff.tests else self._base
@@ -130,9 +139,9 @@ class _RunComparison:
     def _acceptance_findings(self) -> Iterator[Finding]:
         after = self._results.get(RunKind.ACCEPTANCE_AFTER)
         if after and not after.passed:
-            yield finding(FindingKind.ACCEPTANCE_UNKNOWN, _first_output_line(after))
+            yield build_finding(FindingKind.ACCEPTANCE_UNKNOWN, _first_output_line(after))
         elif self._get_result(RunKind.ACCEPTANCE_BEFORE).passed:
-            yield finding(FindingKind.ACCEPTANCE_PROVES_NOTHING)
+            yield build_finding(FindingKind.ACCEPTANCE_PROVES_NOTHING)
 
 
 def _first_output_line(result: RunResult) -> list[str]:

@@ -8,15 +8,20 @@ from dataclasses import dataclass, field
 
 from cluster.agents.policy.ecosystems import files as known
 from cluster.agents.policy.ecosystems import settings
-from cluster.agents.policy.ecosystems.dependencies import added_packages
-from cluster.agents.policy.ecosystems.source_files import is_source
-from cluster.agents.policy.paths import matches
-from cluster.agents.policy.submissions.findings import about
-from cluster.agents.policy.submissions.gate_rules import CI_FILES, FileChange, deletes_test_file
+from cluster.agents.policy.ecosystems.dependencies import find_added_packages
+from cluster.agents.policy.ecosystems.source_files import is_source_file
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.submissions.findings import build_finding_if_any
+from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, FileChange, deletes_test_file
 from swoosh.state import BoardTask, Finding, FindingKind, TaskRules
 
-_TESTS = (*known.TEST_FILES, *known.TEST_DATA, "conftest.py", *(f"!{each}" for each in CI_FILES))
-_PACKAGING = (*known.MANIFESTS, *known.LOCK_FILES)
+_TESTS = (
+    *known.TEST_FILE_PATTERNS,
+    *known.TEST_DATA_PATTERNS,
+    "conftest.py",
+    *(f"!{each}" for each in CI_FILE_PATTERNS),
+)
+_PACKAGING = (*known.MANIFEST_FILE_PATTERNS, *known.LOCK_FILE_NAMES)
 _DOCUMENTATION = (
     *("*.md", "*.mdx", "*.rst", "*.adoc", "/doc", "/docs", "README*", "CHANGE*", "NEWS*", "LICEN[CS]E*", "AUTHORS*"),
     ".gitignore",
@@ -45,10 +50,12 @@ class ClassifiedDiff:
         self._settings = [each for each in changes if _changes_settings(each, scripts)]
         self.settings = tuple(path for each in self._settings for path in each.paths)
         self.tests = tuple(filter(_is_test, self.paths))
-        others = (*_TESTS, *_PACKAGING, *_DOCUMENTATION, *CI_FILES)
-        self.code = tuple(path for path in self.paths if path not in self.settings and not matches(others, path))
-        self.sources = tuple(filter(is_source, self.code))
-        self.has_inline_tests = any(matches(known.INLINE_TESTS, path) for path in self.code)
+        others = (*_TESTS, *_PACKAGING, *_DOCUMENTATION, *CI_FILE_PATTERNS)
+        self.code = tuple(
+            path for path in self.paths if path not in self.settings and not matches_path_patterns(others, path)
+        )
+        self.sources = tuple(filter(is_source_file, self.code))
+        self.has_inline_tests = any(matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path) for path in self.code)
 
     @property
     def edited_tests(self) -> list[str]:
@@ -58,7 +65,7 @@ class ClassifiedDiff:
     @property
     def old_tests(self) -> FileCombination | None:
         """The combination of old tests and new code, or None if it equals the base or the submission."""
-        changes_more = self.code or any(matches(_PACKAGING, path) for path in self.paths)
+        changes_more = self.code or any(matches_path_patterns(_PACKAGING, path) for path in self.paths)
         return FileCombination(self.tests) if self.tests and changes_more else None
 
     @property
@@ -70,14 +77,14 @@ class ClassifiedDiff:
         """Return the submission's files with the check's settings reset to those of the base.
 
         Raises:
-            Inseparable: the changed settings cannot be separated from the submission's new dependencies.
+            InseparableSettings: the changed settings cannot be separated from the submission's new dependencies.
         """
         restored, texts = list[str](), dict[str, str]()
         for each in self._settings:
             if (
                 each.texts
                 and each.new
-                and (text := settings.with_old_settings(each.path, *each.texts)) != each.texts[0]
+                and (text := settings.restore_old_check_settings(each.path, *each.texts)) != each.texts[0]
             ):
                 texts[each.path] = text
             else:
@@ -87,14 +94,18 @@ class ClassifiedDiff:
     def findings(self, task: BoardTask) -> Iterator[Finding]:
         """Yield the findings that follow from the diff alone, without a test run."""
         rewritten = (each.path for each in self.changes if each.lines.has_removals and _is_test(each.path))
-        yield from about(FindingKind.TESTS_REMOVED, self._find_removed_tests())
-        yield from about(FindingKind.TESTS_CHANGED, rewritten)
-        yield from about(FindingKind.CHECK_CHANGED, self.settings)
-        yield from about(FindingKind.CI_CHANGED, (path for path in self.paths if matches(CI_FILES, path)))
-        yield from about(FindingKind.NEW_DEPENDENCIES, self._find_new_packages())
-        yield from about(FindingKind.ACCEPTANCE_FILES_CHANGED, self._find_files_named_by(task.acceptance or ""))
+        yield from build_finding_if_any(FindingKind.TESTS_REMOVED, self._find_removed_tests())
+        yield from build_finding_if_any(FindingKind.TESTS_CHANGED, rewritten)
+        yield from build_finding_if_any(FindingKind.CHECK_CHANGED, self.settings)
+        yield from build_finding_if_any(
+            FindingKind.CI_CHANGED, (path for path in self.paths if matches_path_patterns(CI_FILE_PATTERNS, path))
+        )
+        yield from build_finding_if_any(FindingKind.NEW_DEPENDENCIES, self._find_new_packages())
+        yield from build_finding_if_any(
+            FindingKind.ACCEPTANCE_FILES_CHANGED, self._find_files_named_by(task.acceptance or "")
+        )
         if task.files:
-            yield from about(
+            yield from build_finding_if_any(
                 FindingKind.UNEXPECTED_FILES, (x for x in self.code if not _matches_file_hints(task.files, x))
             )
 
@@ -104,14 +115,16 @@ class ClassifiedDiff:
         for each in self.changes:
             path, lines = each.paths[-1], each.lines
             skips = each.old is not None and lines.skips > max(lines.tests, 0)
-            may_have_tests = is_source(path) and (_is_test(path) or matches(known.INLINE_TESTS, path))
+            may_have_tests = is_source_file(path) and (
+                _is_test(path) or matches_path_patterns(known.INLINE_TEST_FILE_PATTERNS, path)
+            )
             if may_have_tests and (deletes_test_file(each) or skips or (has_fewer and lines.tests < 0)):
                 yield path
 
     def _find_new_packages(self) -> Iterator[str]:
         for each in self.changes:
-            if each.texts and matches(known.MANIFESTS, each.path):
-                yield from added_packages(each.path, *each.texts)
+            if each.texts and matches_path_patterns(known.MANIFEST_FILE_PATTERNS, each.path):
+                yield from find_added_packages(each.path, *each.texts)
 
     def _find_files_named_by(self, command: str) -> Iterator[str]:
         """Yield the changed files that a command names.
@@ -125,24 +138,27 @@ class ClassifiedDiff:
         for each in self.changes:
             for path in each.paths:
                 is_run = each.old and (_is_test(path) or path.endswith(".sh"))
-                if path in words or (is_run and matches(patterns, path)):
+                if path in words or (is_run and matches_path_patterns(patterns, path)):
                     yield path
 
 
 def _is_test(path: str) -> bool:
-    return matches(_TESTS, path) and not matches(("*requirements*.txt",), path)
+    return matches_path_patterns(_TESTS, path) and not matches_path_patterns(("*requirements*.txt",), path)
 
 
 def _matches_file_hints(hints: Sequence[str], path: str) -> bool:
-    return path in hints or matches([hint.replace("/*", "/**/*", 1) for hint in hints], path)
+    return path in hints or matches_path_patterns([hint.replace("/*", "/**/*", 1) for hint in hints], path)
 
 
 def _changes_settings(change: FileChange, scripts: set[str]) -> bool:
-    if change.texts is not None and settings.has_several_purposes(change.path):
-        before, after = (settings.settings_in(change.path, text) for text in change.texts)
+    if change.texts is not None and settings.is_multi_purpose_file(change.path):
+        before, after = (settings.extract_check_settings(change.path, text) for text in change.texts)
         return before != after
     return any(
         (path in scripts and not (_is_test(path) and not path.endswith(".sh")))
-        or (matches(known.CHECK_SETTINGS, path) and not matches(_DOCUMENTATION, path))
+        or (
+            matches_path_patterns(known.CHECK_SETTINGS_FILE_PATTERNS, path)
+            and not matches_path_patterns(_DOCUMENTATION, path)
+        )
         for path in change.paths
     )

@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 
 import msgspec
 
-from swoosh.errors import UNREADABLE
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
 _SCRIPT = re.compile(r"\S+\.[cm]?[jt]sx?")
 _TAP_RESULT = re.compile(r"( *+)(not )?ok \d+ - (.*)")
@@ -156,7 +156,7 @@ def read_jest(text: str) -> RunnerReport | NoReport:
     """Read a JSON report of Jest or Vitest."""
     try:
         return _build_report(_parse_jest(msgspec.json.decode(text, type=_JestReport)))
-    except UNREADABLE:
+    except DECODE_OR_DEPTH_ERRORS:
         return NoReport.UNREADABLE
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.evidence.policy.reports import NoReport, RunnerReport
 from cluster.agents.policy import text
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import EvidenceRun, RunKind, RunOutcome
 
 _BUILD_FAILURE = re.compile(
@@ -79,18 +79,18 @@ class RunResult:
         return EvidenceRun(kind.value, self.outcome.value, passed, self.starts, round(self.total_seconds * 1000))
 
 
-def make_run_result(command: str, ended: Exit, report: RunnerReport | NoReport, output: str) -> RunResult:
+def make_run_result(command: str, ended: CommandExit, report: RunnerReport | NoReport, output: str) -> RunResult:
     """Return the result of a command from its exit status, its test report and its ``output``."""
-    message = "" if ended.succeeded else f"`{text.short_line(command)}` {ended}:\n{_excerpt_output(output)}"
+    message = "" if ended.succeeded else f"`{text.to_short_line(command)}` {ended}:\n{_excerpt_output(output)}"
     return RunResult(_classify_outcome(ended, report, output), report, message, seconds=ended.seconds)
 
 
-def _classify_outcome(ended: Exit, report: RunnerReport | NoReport, output: str) -> RunOutcome:
+def _classify_outcome(ended: CommandExit, report: RunnerReport | NoReport, output: str) -> RunOutcome:
     if ended.succeeded:
         return RunOutcome.PASSED
-    if ended.stop is Stop.TIMEOUT:
+    if ended.stop is CommandEndCause.TIMEOUT:
         return RunOutcome.TIMED_OUT
-    if ended.code + (128 if ended.stop is Stop.SIGNAL else 0) == _KILLED:
+    if ended.code + (128 if ended.stop is CommandEndCause.SIGNAL else 0) == _KILLED:
         return RunOutcome.UNKNOWN
     tests = report if isinstance(report, RunnerReport) else RunnerReport()
     is_broken = not tests.failed and (tests.broken or _BUILD_FAILURE.search(output))
@@ -100,9 +100,9 @@ def _classify_outcome(ended: Exit, report: RunnerReport | NoReport, output: str)
 def _excerpt_output(output: str) -> str:
     """Return the first failure in the output, and its end. Some runners print only their totals at the end."""
     lines = [line[:_CHARS] for line in output.split("\n") if line.strip() and not _PROGRESS.match(line)]
-    earlier, end = lines[:-_LINES], text.tail("\n".join(lines[-_LINES:]), _LINES, _CHARS)
+    earlier, end = lines[:-_LINES], text.sanitize_tail("\n".join(lines[-_LINES:]), _LINES, _CHARS)
     first = next((number for number, line in enumerate(earlier) if _FAILURE.match(line)), None)
     if first is None:
         return end or "(it printed nothing)"
-    failure = text.head("\n".join(earlier[max(first - _LINES_BEFORE, 0) : first + _LINES]), _CHARS)
+    failure = text.sanitize_head("\n".join(earlier[max(first - _LINES_BEFORE, 0) : first + _LINES]), _CHARS)
     return f"{failure}\n…\n{end}"

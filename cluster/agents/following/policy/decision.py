@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.following.policy.taken_work import TakenWorkMatches
 from cluster.agents.following.policy.work import BranchHistories, TargetChange, WorkDoubt, list_taken_records
-from cluster.agents.policy.commits.model import Change, FileEdit
+from cluster.agents.policy.commits.model import CommitChange, FileEdit
 from swoosh.client.tasks import WorkLocation
 from swoosh.state import BoardTask, Following, RebuildChoice
 
@@ -48,7 +48,7 @@ def build_comparison(
     histories: BranchHistories,
     work: Sequence[TargetChange],
     matches: TakenWorkMatches,
-    edits: Mapping[Change, frozenset[FileEdit]],
+    edits: Mapping[CommitChange, frozenset[FileEdit]],
     tasks: Mapping[str, BoardTask],
     following: Following,
 ) -> BranchComparison:

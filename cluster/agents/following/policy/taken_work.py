@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from cluster.agents.following.policy.work import BranchHistories, TargetChange
 from cluster.agents.policy.changelogs.merge import is_changelog
-from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
-from cluster.agents.policy.commits.model import Change, Commit, Committer, FileEdit
+from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, FileEdit, HistoryCommit
 from swoosh.state import BoardTask
 
 PROBES_MAX = 500
@@ -33,7 +33,7 @@ class ContainmentProbe(NamedTuple):
     Changelogs are ignored unless ``counts_changelogs`` is set.
     """
 
-    change: Change
+    change: CommitChange
     commit: str
     counts_changelogs: bool
 
@@ -49,7 +49,7 @@ class TakenWorkMatches(NamedTuple):
     partly: set[str]
 
 
-def list_changes_to_read(histories: BranchHistories, work: Sequence[TargetChange]) -> list[Change]:
+def list_changes_to_read(histories: BranchHistories, work: Sequence[TargetChange]) -> list[CommitChange]:
     """Return the changes whose file edits a ``TakenWorkSearch`` needs."""
     dropped = (each for each in (*histories.mainline, *histories.others.values()) if each.id in histories.dropped)
     commits = (*histories.unsearched, *histories.theirs, *dropped) if work else ()
@@ -63,7 +63,7 @@ class TakenWorkSearch:
         self,
         histories: BranchHistories,
         work: Sequence[TargetChange],
-        edits: Mapping[Change, frozenset[FileEdit]],
+        edits: Mapping[CommitChange, frozenset[FileEdit]],
         tasks: Mapping[str, BoardTask],
         tip: str,
     ) -> None:
@@ -74,7 +74,7 @@ class TakenWorkSearch:
         }
         self._commits_by_edit: dict[FileEdit, list[str]] = defaultdict(list)
         """For each edit, the user's commits that make it and have not been matched with a change yet."""
-        self._commits_by_path: dict[str, list[Commit]] = defaultdict(list)
+        self._commits_by_path: dict[str, list[HistoryCommit]] = defaultdict(list)
         """For each path, the user's commits that change the file, including under a name that it may have got since."""
         self._index_commits()
         self._old_commits = {each.id: each for each in (*histories.mainline, *histories.others.values())}
@@ -158,7 +158,7 @@ class TakenWorkSearch:
         Also match work if the messages of all its submitted commits occur in the user's commits.
         """
         newest_first = self._commits[::-1]
-        names = {name: each.id for each in newest_first for name in changes_named(each.message)}
+        names = {name: each.id for each in newest_first for name in parse_change_trailers(each.message)}
         receipts = {receipt: each.id for each in newest_first for receipt in each.receipts}
         messages = {each.message.strip(): each.id for each in newest_first}
         uses = Counter(each.message.strip() for each in self._histories.ours)
@@ -168,7 +168,7 @@ class TakenWorkSearch:
             submission = work.commit.submission if work.commit else self._tasks[work.task].commit
             texts = [each.message.strip() for each in work.submitted]
             names_task = any(f"Task: {work.task}" in text.splitlines() for text in texts)
-            if commit := names.get(ChangeName.of(work.task, submission)):
+            if commit := names.get(SubmissionReference.from_commit(work.task, submission)):
                 self._record_match(work, commit)
             elif work.commit and work.commit.receipt in receipts:
                 self._record_match(work, receipts[work.commit.receipt])
@@ -181,7 +181,7 @@ class TakenWorkSearch:
             if commits:
                 self._record_match(work, min(commits, key=self._positions.__getitem__))
 
-    def _list_combined_changes(self) -> Iterator[tuple[Change, list[TargetChange]]]:
+    def _list_combined_changes(self) -> Iterator[tuple[CommitChange, list[TargetChange]]]:
         """Yield changes that combine several items of work, newest first, each with those items.
 
         In a squash, later tasks overwrite lines of earlier ones, so only their sum can be recognized. The combined
@@ -207,7 +207,7 @@ class TakenWorkSearch:
             for parent in commit.parents:
                 below[commit.id] |= below[parent]
             below[commit.id] |= bits[commit.id]
-            if commit.id in self._histories.dropped and commit.committer is not Committer.MERGER:
+            if commit.id in self._histories.dropped and commit.committer is not CommitterKind.MERGER:
                 if commit.parents:
                     brought = below[commit.id] & ~below[commit.parents[0]] | bits[commit.id]
                     groups.append((commit.change, brought))
@@ -215,13 +215,13 @@ class TakenWorkSearch:
                 previous = commit.parents[0 if commit.task else -1]
                 start = starts[commit.id] = starts.get(previous, previous)
                 if (brought := below[commit.id] & ~below[start]).bit_count() > 1:
-                    groups.append((Change(start, commit.id), brought))
+                    groups.append((CommitChange(start, commit.id), brought))
         for change, members in reversed(groups):
             if not members & absent and len(self._taken) < len(self._work) and self._probes < PROBES_MAX:
                 yield change, [work for position, work in enumerate(self._work) if members >> position & 1]
 
     def _match_by_probing(
-        self, change: Change, group: Sequence[TargetChange]
+        self, change: CommitChange, group: Sequence[TargetChange]
     ) -> Generator[ContainmentProbe, bool, None]:
         uses = Counter(edit.path for work in group for edit in self._work_edits[work.id])
         certain = [path for path, count in uses.items() if count == 1]  # two edits of a file may cancel each other

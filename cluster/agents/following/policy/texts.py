@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.agents.following.policy.work import TargetChange, WorkDoubt
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import Target
-from cluster.agents.policy.text import SHORT, listed, named_files
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, format_path_list
 from swoosh.state import MergeWarning, RebuildChoice
 
 REBUILD_COMMAND = "swoosh target rebuild"
@@ -22,15 +22,17 @@ _ANSWERS = {
 
 def work_name(work: TargetChange) -> str:
     """Return the task's id, or else the short commit id. `swoosh target rebuild` accepts either."""
-    return work.task or work.id[:SHORT]
+    return work.task or work.id[:SHORT_COMMIT_DIGITS]
 
 
 def format_work_names(work: Sequence[TargetChange]) -> str:
     """Return a list of the first few names of this work, for a message."""
-    return listed(list(dict.fromkeys(map(work_name, work))), _NAMES_MAX)
+    return format_name_list(list(dict.fromkeys(map(work_name, work))), _NAMES_MAX)
 
 
-def work_in_doubt_warning(target: Target, work: Sequence[TargetChange], *, is_outdated: bool = False) -> MergeWarning:
+def work_in_doubt_warning(
+    target: TargetBranchState, work: Sequence[TargetChange], *, is_outdated: bool = False
+) -> MergeWarning:
     """Return the warning that asks the user what should happen to work that they may not want.
 
     ``is_outdated`` means that the target still has commits that the user has removed.
@@ -45,14 +47,14 @@ def work_in_doubt_warning(target: Target, work: Sequence[TargetChange], *, is_ou
     advice = ". ".join(f"{_ANSWERS[each]}: `{REBUILD_COMMAND} --{each}`" for each in choices)
     if len(work) > 1:
         advice += ". Add the ids of tasks to answer only for those"
-    return MergeWarning(Problem.WORK_IN_DOUBT, text, advice, commit=target.base_tip)
+    return MergeWarning(MergerProblem.WORK_IN_DOUBT, text, advice, commit=target.base_tip)
 
 
-def conflicting_commits_warning(target: Target, files: Sequence[str]) -> MergeWarning:
+def conflicting_commits_warning(target: TargetBranchState, files: Sequence[str]) -> MergeWarning:
     """Return the warning that the user's new commits conflict with the target."""
     if not files:
         return failing_commits_warning(target, "they have no common history")
-    left_out = failing_commits_warning(target, f"they conflict in {named_files(files)}")
+    left_out = failing_commits_warning(target, f"they conflict in {format_path_list(files)}")
     advice = (
         f"{left_out.advice}. If you have already taken and edited the conflicting work: `{REBUILD_COMMAND} --taken`. "
         f"To have agents do it again on your commits: `{REBUILD_COMMAND} --redo`"
@@ -60,15 +62,15 @@ def conflicting_commits_warning(target: Target, files: Sequence[str]) -> MergeWa
     return MergeWarning(left_out.code, left_out.text, advice, left_out.detail, commit=left_out.commit)
 
 
-def failing_commits_warning(target: Target, output: str) -> MergeWarning:
+def failing_commits_warning(target: TargetBranchState, output: str) -> MergeWarning:
     """Return the warning that the user's new commits fail the check when merged into the target."""
     base = target.rules.base
     text = f"agents go on without the newest commits of {base}"
     advice = f"To bring them in, merge {target.branch} into {base}, and fix the conflicts or failures there"
-    return MergeWarning(Problem.COMMITS_LEFT_OUT, text, advice, output, commit=target.base_tip)
+    return MergeWarning(MergerProblem.COMMITS_LEFT_OUT, text, advice, output, commit=target.base_tip)
 
 
-def failing_rebuild_warning(target: Target, work: Sequence[TargetChange], output: str) -> MergeWarning:
+def failing_rebuild_warning(target: TargetBranchState, work: Sequence[TargetChange], output: str) -> MergeWarning:
     """Return the warning that the user's branch fails the check with this work applied."""
     reason, advice = "fails the check", f"Commit a fix to {target.rules.base}"
     if work:
@@ -77,13 +79,13 @@ def failing_rebuild_warning(target: Target, work: Sequence[TargetChange], output
     return _outdated_target_warning(target, f"because {target.rules.base} {reason}", advice, output)
 
 
-def rebuild_request_warning(target: Target) -> MergeWarning:
+def rebuild_request_warning(target: TargetBranchState) -> MergeWarning:
     """Return the warning that a shared target has history that was removed from the base branch."""
     advice = f"To rebuild it on {target.rules.base}, with the work that you have not taken: `{REBUILD_COMMAND}`"
     return _outdated_target_warning(target, "because other people may use it", advice)
 
 
-def upgrade_needed_warning(target: Target) -> MergeWarning:
+def upgrade_needed_warning(target: TargetBranchState) -> MergeWarning:
     """Return the warning that the cluster's statechart is too old to record a rebuild."""
     advice = (
         f"Upgrade the cluster, or discard the work that you have not taken: `swoosh target reset {target.base_tip}`"
@@ -91,16 +93,16 @@ def upgrade_needed_warning(target: Target) -> MergeWarning:
     return _outdated_target_warning(target, "because that needs statechart 6", advice)
 
 
-def _outdated_target_warning(target: Target, reason: str, advice: str, output: str = "") -> MergeWarning:
+def _outdated_target_warning(target: TargetBranchState, reason: str, advice: str, output: str = "") -> MergeWarning:
     text = (
         f"{target.branch} is not rebuilt on {target.rules.base}, {reason}. Agents go on with the old history, and "
         f"merging {target.branch} would bring back what you have removed"
     )
-    return MergeWarning(Problem.BASE_REWRITTEN, text, advice, output, commit=target.base_tip)
+    return MergeWarning(MergerProblem.BASE_REWRITTEN, text, advice, output, commit=target.base_tip)
 
 
-def old_history_warning(target: Target, refs: Sequence[str]) -> MergeWarning:
+def old_history_warning(target: TargetBranchState, refs: Sequence[str]) -> MergeWarning:
     """Return the warning that SWOOSH's ``refs`` still hold commits that the user has removed."""
-    text = f"the history that you removed from {target.rules.base} is still held by {listed(refs, 5)}"
+    text = f"the history that you removed from {target.rules.base} is still held by {format_name_list(refs, 5)}"
     advice = "If it must be gone for good, as with a secret: `swoosh target prune`"
-    return MergeWarning(Problem.OLD_HISTORY, text, advice, commit=target.base_tip)
+    return MergeWarning(MergerProblem.OLD_HISTORY, text, advice, commit=target.base_tip)

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 
-from cluster.agents.policy.commits.model import Change, Commit, Committer
-from cluster.agents.policy.merging.target import is_merge_of
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, HistoryCommit
+from cluster.agents.policy.merging.target import is_merge_of_submission
 from swoosh.state import BoardTask, TakenWork, TaskState
 
 
@@ -56,9 +56,9 @@ class TargetChange:
 
     id: str
     task: str | None
-    commit: Commit | None
-    change: Change | None
-    submitted: tuple[Commit, ...] = ()
+    commit: HistoryCommit | None
+    change: CommitChange | None
+    submitted: tuple[HistoryCommit, ...] = ()
     formerly_taken_in: str | None = None
     doubt: WorkDoubt | None = None
 
@@ -78,20 +78,20 @@ class BranchHistories:
             taken.
     """
 
-    ours: Sequence[Commit]
-    theirs: Sequence[Commit] = ()
+    ours: Sequence[HistoryCommit]
+    theirs: Sequence[HistoryCommit] = ()
     dropped: Set[str] = frozenset()
-    unsearched: Sequence[Commit] = ()
-    moved: Sequence[Commit] = ()
-    others: Mapping[str, Commit] = field(default_factory=dict)
+    unsearched: Sequence[HistoryCommit] = ()
+    moved: Sequence[HistoryCommit] = ()
+    others: Mapping[str, HistoryCommit] = field(default_factory=dict)
 
     @cached_property
-    def mainline(self) -> list[Commit]:
+    def mainline(self) -> list[HistoryCommit]:
         """The commits that only the target has, except those that came in through a submission."""
         return exclude_submitted_commits(self.ours)
 
     @cached_property
-    def copies(self) -> dict[str, Commit]:
+    def copies(self) -> dict[str, HistoryCommit]:
         """The copy of each of the target's merges that a rewrite such as `git filter-branch` has made, by merge id."""
         merges = {each.receipt: each for each in (*self.moved, *self.theirs) if each.task and each.receipt}
         return {each.id: merges[each.receipt] for each in self.mainline if each.task and each.receipt in merges}
@@ -116,7 +116,7 @@ class BranchHistories:
         return roots
 
 
-def exclude_submitted_commits(commits: Sequence[Commit]) -> list[Commit]:
+def exclude_submitted_commits(commits: Sequence[HistoryCommit]) -> list[HistoryCommit]:
     """Return the last of these commits, and its ancestors except those that came in through a task's submission."""
     reached = {each.id for each in commits[-1:]}
     for each in reversed(commits):
@@ -125,9 +125,9 @@ def exclude_submitted_commits(commits: Sequence[Commit]) -> list[Commit]:
     return [each for each in commits if each.id in reached]
 
 
-def list_ancestors(commits: Mapping[str, Commit], tip: str) -> list[Commit]:
+def list_ancestors(commits: Mapping[str, HistoryCommit], tip: str) -> list[HistoryCommit]:
     """Return ``tip`` and those of its ancestors that are among ``commits``. ``tip`` comes last."""
-    visited: dict[str, Commit] = {}
+    visited: dict[str, HistoryCommit] = {}
     waiting = [tip]
     while waiting:
         if (name := waiting.pop()) in commits and name not in visited:
@@ -172,17 +172,21 @@ def _list_target_changes(histories: BranchHistories, tasks: Mapping[str, BoardTa
                 yield TargetChange(commit.id, None, commit, commit.change, (commit,))
             continue
         task, head = tasks.get(name), commit.parents[-1]
-        if histories.moved and task and task.state == TaskState.ACCEPTED and is_merge_of(commit, name, task):
+        if histories.moved and task and task.state == TaskState.ACCEPTED and is_merge_of_submission(commit, name, task):
             continue  # the merge is not recorded yet, so the queue merges the task again
         work = TargetChange(commit.id, name, commit, commit.change, tuple(list_ancestors(submitted_commits, head)))
         if head in dropped and head in mainline:  # the user's branch had the submission before it was merged
-            change = Change(task.base, head) if task and task.base and task.commit == head else mainline[head].change
+            change = (
+                CommitChange(task.base, head) if task and task.base and task.commit == head else mainline[head].change
+            )
             work = replace(
                 work, change=change, submitted=(mainline[head],), formerly_taken_in=head, doubt=WorkDoubt.REMOVED
             )
         elif commit.id in dropped:
             work = replace(work, formerly_taken_in=commit.id, doubt=WorkDoubt.REMOVED)
-        elif head not in dropped and any(x.id in dropped and x.committer is Committer.PERSON for x in work.submitted):
+        elif head not in dropped and any(
+            x.id in dropped and x.committer is CommitterKind.PERSON for x in work.submitted
+        ):
             work = replace(work, doubt=WorkDoubt.ENTANGLED)
         yield work
 

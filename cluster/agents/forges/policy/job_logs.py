@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from cluster.agents.policy.text import as_shown
+from cluster.agents.policy.text import strip_terminal_effects
 
 LOG_CHARS = 64 << 10
 """The maximum length of the log excerpt that a forge's client returns."""
@@ -86,7 +86,7 @@ def _cut_after_marker(marker: str, step: str) -> str:
 
 
 def _clean_and_shorten(log: str) -> str:
-    return excerpt_log("\n".join(filter(None, as_shown(log).split("\n"))), LOG_CHARS)
+    return excerpt_log("\n".join(filter(None, strip_terminal_effects(log).split("\n"))), LOG_CHARS)
 
 
 def _shorten_line(line: str) -> str:

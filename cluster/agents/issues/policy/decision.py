@@ -1,8 +1,8 @@
-"""The steps that make a task follow its issue.
+"""Decides which steps keep a task in sync with its issue.
 
-A step is due as long as the board lacks its effect, and each names the events that it acts on. So it does not matter
-who takes it, how often it is tried, or whether a webhook was quicker. The caller takes the first step that the cluster
-has not refused, reads the board, and asks again.
+A step is due as long as the board lacks its effect, and each step names the events that it acts on. So it does not
+matter who takes it, how often it is tried, or whether a webhook was quicker. The caller takes the first step that the
+cluster has not refused, reads the board, and asks again.
 """
 
 from __future__ import annotations
@@ -16,34 +16,34 @@ from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEv
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
-    OnClose,
-    Topic,
-    is_label_off,
+    IssueCloseAction,
+    NoteTopic,
+    build_note_event,
+    can_change_task_text,
+    decide_close_action,
+    get_unmerged_pull_request,
+    hash_title_and_text,
     is_merged_at_forge,
-    note,
-    noted,
-    on_close,
-    takes_new_text,
-    text_hash,
-    unmerged_pull,
+    is_task_label_removed,
+    read_latest_note,
 )
 from cluster.agents.issues.policy.issue_view import IssueView
-from cluster.agents.policy.attempts.choices import choice_named
-from cluster.agents.policy.status.task_status import Asked, Asking, awaited_input
-from cluster.agents.policy.text import clean
+from cluster.agents.policy.attempts.choices import find_matching_choice
+from cluster.agents.policy.status.task_status import EndedWithQuestion, RunningAgentAsks, derive_awaiting_input_status
+from cluster.agents.policy.text import sanitize_text
 from swoosh import limits
 from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, TaskState
 
-GONE = "its issue was deleted or moved"
-BACKLOG = 10
-"""Of the comments that no agent has had yet, only so many of the newest are passed on."""
-_EVENTS_AT_ONCE = limits.FORGE_EVENTS_KEPT // 2
-_CUT = "\n[The rest of this comment is too long to be passed on.]"
+ISSUE_GONE_REASON = "its issue was deleted or moved"
+COMMENT_BACKLOG_MAX = 10
+"""Of the comments that no agent has received yet, only this many of the newest are passed on."""
+_EVENTS_PER_STEP_MAX = limits.FORGE_EVENTS_KEPT // 2
+_TRUNCATION_NOTICE = "\n[The rest of this comment is too long to be passed on.]"
 
 
 @dataclass(frozen=True, slots=True)
 class AddTask:
-    """Put the issue on the board."""
+    """Adds the issue to the board as a task."""
 
     title: str
     text: str
@@ -53,7 +53,7 @@ class AddTask:
 
 @dataclass(frozen=True, slots=True)
 class EditTask:
-    """Give the task the issue's present text."""
+    """Gives the task the issue's current text."""
 
     title: str
     text: str
@@ -61,8 +61,11 @@ class EditTask:
 
 
 @dataclass(frozen=True, slots=True)
-class Steer:
-    """Do what the person ``by`` wants in these ``events``, or only record them. Nobody is behind a mere record."""
+class SteerTask:
+    """Carries out the action that the person ``by`` asks for in these ``events``, or only records the events.
+
+    A mere record names no person.
+    """
 
     action: SteeringAction
     events: Mapping[str, int]
@@ -70,45 +73,47 @@ class Steer:
     text: str = ""
 
 
-Step = AddTask | EditTask | Steer
+IssueStep = AddTask | EditTask | SteerTask
 
 
-def steps(
+def decide_issue_steps(
     view: IssueView | None, task: BoardTask | None, rules: TaskRules, *, is_pull_merged: bool = False
-) -> Iterator[Step]:
-    """The steps that are due for an issue and its task, the most urgent first.
+) -> Iterator[IssueStep]:
+    """Yield the steps that are due for an issue and its task, the most urgent first.
 
     ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the task's pull request is merged,
-    by the forge or by a push of its change; closing and reopening then wait until the board has that merge. Each
+    by the forge or by a push of its change. Closing and reopening then wait until the board has that merge. Each
     closing drops a task only once, so a person can retry it on the board.
     """
     if task is None:
-        if view and view.is_released and not view.counts_as_closed(None):
-            yield AddTask(view.issue.title, view.issue.text, view.issue.url, view.is_outside)
+        if view and view.is_text_approved and not view.counts_as_closed(None):
+            yield AddTask(view.issue.title, view.issue.text, view.issue.url, view.is_author_outsider)
         return
     if task.removed:
         return
-    what = on_close(task, rules)
-    may_drop = what is OnClose.DROP or (what is OnClose.DROP_UNLESS_MERGED and not is_pull_merged)
+    close_action = decide_close_action(task, rules)
+    may_drop = close_action is IssueCloseAction.DROP or (
+        close_action is IssueCloseAction.DROP_UNLESS_MERGED and not is_pull_merged
+    )
     if view:
-        may_drop = may_drop and not is_kept_for_its_pull(view, task)
-        awaits_merge = is_pull_merged and unmerged_pull(task) and not task.is_finished
+        may_drop = may_drop and not is_kept_for_open_pull_request(view, task)
+        awaits_merge = is_pull_merged and get_unmerged_pull_request(task) and not task.is_finished
         if may_drop or not awaits_merge:
-            yield from _closing_and_reopening(view, task, may_drop=may_drop)
-        yield from _text(view, task)
-        yield from _comments(view, task)
-    elif may_drop and not _has_handled(task, gone := make_undated_event(task, "gone")):
-        yield Steer(SteeringAction.DROP, gone, text=GONE)
+            yield from _decide_close_and_reopen_steps(view, task, may_drop=may_drop)
+        yield from _decide_text_steps(view, task)
+        yield from _decide_comment_steps(view, task)
+    elif may_drop and not _has_handled_all_events(task, gone := make_undated_event(task, "gone")):
+        yield SteerTask(SteeringAction.DROP, gone, text=ISSUE_GONE_REASON)
 
 
-def depends_on_merge(view: IssueView | None, task: BoardTask) -> bool:
-    """Whether ``steps`` needs to know if the task's pull request is merged."""
-    return view is None or view.counts_as_closed(task) or bool(_unhandled(task, view.reopening))
+def needs_merge_status(view: IssueView | None, task: BoardTask) -> bool:
+    """Return whether ``decide_issue_steps`` needs to know if the task's pull request is merged."""
+    return view is None or view.counts_as_closed(task) or bool(_select_unhandled_events(task, view.reopen_event))
 
 
-def why_too_long(step: Step) -> str | None:
-    """Why the title or text of a step does not fit on the board, if that is so."""
-    if isinstance(step, Steer):
+def explain_text_too_long(step: IssueStep) -> str | None:
+    """Explain why the title or text of a step is too long for the board. Return None if both fit."""
+    if isinstance(step, SteerTask):
         return None
     parts = ("title", step.title, limits.TEXT_CHARS_MAX), ("text", step.text, limits.BRIEF_CHARS_MAX)
     for what, text, most in parts:
@@ -117,169 +122,198 @@ def why_too_long(step: Step) -> str | None:
     return None
 
 
-def is_followed_to_end(task: BoardTask) -> bool:
-    """Whether a finished task's issue needs no further look until somebody changes it."""
-    return bool(task.removed) or noted(task, Topic.END) == str(task.since_ms)
+def is_issue_sync_finished(task: BoardTask) -> bool:
+    """Return whether a finished task's issue need not be read again until somebody changes it."""
+    return bool(task.removed) or read_latest_note(task, NoteTopic.END) == str(task.since_ms)
 
 
-def last_step(view: IssueView | None, task: BoardTask | None) -> Step | None:
-    """The step that is due when nothing is left to write, the task is finished, and its issue is closed or gone."""
-    if task is None or not task.is_finished or (view and view.issue.is_open) or is_followed_to_end(task):
+def decide_final_step(view: IssueView | None, task: BoardTask | None) -> IssueStep | None:
+    """Return the step that marks the sync as finished.
+
+    It is due when nothing is left to write, the task is finished, and its issue is closed or gone.
+    """
+    if task is None or not task.is_finished or (view and view.issue.is_open) or is_issue_sync_finished(task):
         return None
-    return Steer(SteeringAction.NOTHING, note(task, Topic.END, str(task.since_ms)))
+    return SteerTask(SteeringAction.NOTHING, build_note_event(task, NoteTopic.END, str(task.since_ms)))
 
 
 # --- closing and reopening --------------------------------------------------------------------------------------------
 
 
-def is_kept_for_its_pull(view: IssueView, task: BoardTask) -> bool:
-    """Whether only a stranger has closed their own issue, while its task has an open pull request.
+def is_kept_for_open_pull_request(view: IssueView, task: BoardTask) -> bool:
+    """Return whether the task is kept because it has an open pull request, and only a stranger has closed their own
+    issue.
 
-    People with rights decide about that. So the task also stays while the conversation does not show who it was.
+    People with rights decide about such a task. So it also stays while the conversation does not show who closed the
+    issue.
     """
-    if task.is_finished or not (task.open_pull_request and view.is_outside and view.counts_as_closed(task)):
+    if task.is_finished or not (task.open_pull_request and view.is_author_outsider and view.counts_as_closed(task)):
         return False
     closings = (each for each in view.conversation.events if each.kind is ForgeEventKind.CLOSED)
-    return not _unhandled(task, *(each for each in closings if each.by != view.issue.author))
+    return not _select_unhandled_events(task, *(each for each in closings if each.by != view.issue.author))
 
 
-def _closing_and_reopening(view: IssueView, task: BoardTask, *, may_drop: bool) -> Iterator[Step]:
-    closing, reopening = view.closing, view.reopening
-    events = _unhandled(task, closing, reopening)
+def _decide_close_and_reopen_steps(view: IssueView, task: BoardTask, *, may_drop: bool) -> Iterator[IssueStep]:
+    closing, reopening = view.last_close_event, view.reopen_event
+    events = _select_unhandled_events(task, closing, reopening)
     if view.counts_as_closed(task) and not task.is_finished:
         if closing is None or (reopening and not view.issue.is_open):  # the conversation does not show it yet
             closing, events = None, make_undated_event(task, "closed")
-        is_new = closing.id in events if closing else not _has_handled(task, events)
+        is_new = closing.id in events if closing else not _has_handled_all_events(task, events)
         if is_new and may_drop:
-            yield Steer(SteeringAction.DROP, events, closing.by if closing else None, CLOSED)
+            yield SteerTask(SteeringAction.DROP, events, closing.by if closing else None, CLOSED)
     elif reopening and reopening.id in events:
-        if view.issue.is_open and view.is_reopened_with_rights(task) and _retries(task, reopening):
-            yield Steer(SteeringAction.RETRY, events, reopening.by, REOPENED)
+        if view.issue.is_open and view.is_reopened_with_rights(task) and _should_retry_on_reopen(task, reopening):
+            yield SteerTask(SteeringAction.RETRY, events, reopening.by, REOPENED)
         else:  # the note keeps SWOOSH from closing what a person has opened
-            end = note(task, Topic.END, str(task.since_ms)) if task.is_finished else {}
-            yield Steer(SteeringAction.NOTHING, events | end)
+            end = build_note_event(task, NoteTopic.END, str(task.since_ms)) if task.is_finished else {}
+            yield SteerTask(SteeringAction.NOTHING, events | end)
     elif events and not view.issue.is_open:
-        yield Steer(SteeringAction.NOTHING, events)
+        yield SteerTask(SteeringAction.NOTHING, events)
 
 
-def _retries(task: BoardTask, reopening: ForgeEvent) -> bool:
-    """Whether the task had come to rest before its issue was opened again. If not, a webhook may have acted on that.
+def _should_retry_on_reopen(task: BoardTask, reopening: ForgeEvent) -> bool:
+    """Return whether the task was finished or stuck before its issue was reopened.
+
+    If not, a webhook may already have acted on the reopening.
 
     The forge's clock is compared with the log's only if nothing else shows the order. A merge at the forge may have
-    been reported long after it happened, but a helper that followed the task would have handled an earlier reopening.
+    been reported long after it happened, but a helper that tracked the task would have handled an earlier reopening.
     """
     if task.state == TaskState.DROPPED and task.note == CLOSED:
         return True
-    if is_merged_at_forge(task) and noted(task, Topic.TEXT) is not None:
+    if is_merged_at_forge(task) and read_latest_note(task, NoteTopic.TEXT) is not None:
         return True
     is_at_rest = task.is_finished or task.state == TaskState.STUCK
-    return is_at_rest and (is_followed_to_end(task) or reopening.at_ms > task.since_ms)
+    return is_at_rest and (is_issue_sync_finished(task) or reopening.at_ms > task.since_ms)
 
 
 # --- the text ---------------------------------------------------------------------------------------------------------
 
 
 def is_edited_on_board(view: IssueView, task: BoardTask) -> bool:
-    """Whether the task's text may be a person's own, and the label has not been put on again to replace it."""
-    last = noted(task, Topic.TEXT)
-    return last != text_hash(task.title, task.text) and (last is None or not _unhandled(task, view.labelling))
+    """Return whether a person may have edited the task's text on the board, and the label has not been put on again
+    to replace that text.
+    """
+    last = read_latest_note(task, NoteTopic.TEXT)
+    return last != hash_title_and_text(task.title, task.text) and (
+        last is None or not _select_unhandled_events(task, view.trusted_label_event)
+    )
 
 
-def _text(view: IssueView, task: BoardTask) -> Iterator[Step]:
+def _decide_text_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
     if task.is_finished or not view.is_labelled:
         return
-    last, events = noted(task, Topic.TEXT), {}
-    if last is None or not view.differs_from(task):
-        events = _unhandled(task, view.labelling)
+    last, events = read_latest_note(task, NoteTopic.TEXT), {}
+    if last is None or not view.differs_from_task(task):
+        events = _select_unhandled_events(task, view.trusted_label_event)
         if last != view.text_hash:
-            events |= note(task, Topic.TEXT, view.text_hash)
-    elif view.is_released and view.issue.is_open and takes_new_text(task) and not is_edited_on_board(view, task):
-        yield EditTask(view.issue.title, view.issue.text, view.is_outside)
-    if is_label_off(task):  # no webhook has told that it is on again, and none may take it so later
-        events |= note(task, Topic.LABEL, text_hash(task.title, task.text))
+            events |= build_note_event(task, NoteTopic.TEXT, view.text_hash)
+    elif (
+        view.is_text_approved
+        and view.issue.is_open
+        and can_change_task_text(task)
+        and not is_edited_on_board(view, task)
+    ):
+        yield EditTask(view.issue.title, view.issue.text, view.is_author_outsider)
+    if is_task_label_removed(task):  # no webhook has told that it is on again, and none may take it so later
+        events |= build_note_event(task, NoteTopic.LABEL, hash_title_and_text(task.title, task.text))
     if events:
-        yield Steer(SteeringAction.NOTHING, events)
+        yield SteerTask(SteeringAction.NOTHING, events)
 
 
 # --- comments ---------------------------------------------------------------------------------------------------------
 
 
-def question_marker(task: BoardTask) -> str | None:
-    """The marker of the comment for the question that the task waits to have answered. None if it has none."""
-    match awaited_input(task):
-        case Asked():
+def get_question_marker(task: BoardTask) -> str | None:
+    """Return the marker of the comment for the task's unanswered question, or None if it has no such question."""
+    match derive_awaiting_input_status(task):
+        case EndedWithQuestion():
             return f"question {task.claims}"
-        case Asking(request) if request.kind == RequestKind.QUESTION:
+        case RunningAgentAsks(request) if request.kind == RequestKind.QUESTION:
             return f"question {task.claims}.{request.number}"
         case _:
             return None
 
 
-def taken_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment, str] | None:
-    """The comment that has answered the agent's last question in free words, and those words.
+def find_accepted_answer(view: IssueView, task: BoardTask) -> tuple[ForgeComment, str] | None:
+    """Return the comment that has answered the agent's last question in free text, together with that text.
 
-    None if the answer came from elsewhere, or can no longer be corrected by the next comment.
+    Return None if the answer came from elsewhere, or can no longer be corrected by the next comment.
     """
-    if task.is_finished or question_marker(task):
+    if task.is_finished or get_question_marker(task):
         return None
     request, comments = task.request, view.conversation.comments
     answers = [each.answer for each in (task.answers or ())[-1:]]
     answers += [request.answer] if request and request.answer and not request.choices else []
-    questions = [each for each in view.own_comments if (parse_marker(each) or "").startswith("question ")]
+    questions = [each for each in view.swoosh_comments if (parse_marker(each) or "").startswith("question ")]
     steering = view.steering_comments
     for comment in comments[comments.index(questions[-1]) :] if questions else ():
-        if comment in steering and task.has_handled(comment.id, comment.at_ms) and _words(comment) in answers:
-            return comment, _words(comment)
+        if (
+            comment in steering
+            and task.has_handled(comment.id, comment.at_ms)
+            and _extract_comment_text(comment) in answers
+        ):
+            return comment, _extract_comment_text(comment)
     return None
 
 
-def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:
-    """A finished task takes only a retry. Other comments wait, in case that comes."""
+def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueStep]:
+    """Yield the steps for new comments.
+
+    A finished task accepts only a retry, and other comments wait in case one comes.
+    """
     new = [each for each in view.steering_comments if not task.has_handled(each.id, each.at_ms)]
     if task.is_finished:
         for comment in new:
             command = parse_command(comment)
             if command and command.is_retry and view.issue.is_open and comment.at_ms > task.since_ms:
-                yield _for_comment(view, task, comment)
-    elif skipped := new[:-BACKLOG][:_EVENTS_AT_ONCE]:
-        yield Steer(SteeringAction.NOTHING, {each.id: each.at_ms for each in skipped})
+                yield _convert_comment_to_step(view, task, comment)
+    elif skipped := new[:-COMMENT_BACKLOG_MAX][:_EVENTS_PER_STEP_MAX]:
+        yield SteerTask(SteeringAction.NOTHING, {each.id: each.at_ms for each in skipped})
     else:
-        yield from (_for_comment(view, task, comment) for comment in new)
+        yield from (_convert_comment_to_step(view, task, comment) for comment in new)
 
 
-def _for_comment(view: IssueView, task: BoardTask, comment: ForgeComment) -> Steer:
+def _convert_comment_to_step(view: IssueView, task: BoardTask, comment: ForgeComment) -> SteerTask:
     command, events = parse_command(comment), {comment.id: comment.at_ms}
-    text = _words(comment)
+    text = _extract_comment_text(comment)
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
-            return Steer(SteeringAction.RETRY, events, comment.by, text)
-    elif text and _follows_question(view, task, comment) and _is_answer(task, text):
-        return Steer(SteeringAction.ANSWER, events, comment.by, text)
-    return Steer(SteeringAction.MESSAGE if text else SteeringAction.NOTHING, events, comment.by, text)
+            return SteerTask(SteeringAction.RETRY, events, comment.by, text)
+    elif text and _is_posted_after_question(view, task, comment) and _is_valid_answer(task, text):
+        return SteerTask(SteeringAction.ANSWER, events, comment.by, text)
+    return SteerTask(SteeringAction.MESSAGE if text else SteeringAction.NOTHING, events, comment.by, text)
 
 
-def _follows_question(view: IssueView, task: BoardTask, comment: ForgeComment) -> bool:
-    marker, comments = question_marker(task), view.conversation.comments
-    question = view.own_comment(marker) if marker else None
+def _is_posted_after_question(view: IssueView, task: BoardTask, comment: ForgeComment) -> bool:
+    marker, comments = get_question_marker(task), view.conversation.comments
+    question = view.find_swoosh_comment(marker) if marker else None
     return question is not None and comments.index(question) < comments.index(comment)
 
 
-def _is_answer(task: BoardTask, text: str) -> bool:
-    """If the agent offers choices, only a comment that names one answers it."""
+def _is_valid_answer(task: BoardTask, text: str) -> bool:
+    """Return whether the text answers the agent's question. If the agent offers choices, the text must name one."""
     choices = task.open_request.choices if task.open_request else ()
-    return not choices or choice_named(choices, text) is not None
+    return not choices or find_matching_choice(choices, text) is not None
 
 
-def _words(comment: ForgeComment) -> str:
-    """A comment as the log accepts it: without its command and secrets, and not too long."""
+def _extract_comment_text(comment: ForgeComment) -> str:
+    """Return a comment's text as the log accepts it, without its command and secrets, and truncated if it is too
+    long.
+    """
     command = parse_command(comment)
-    whole = clean(command.text if command else comment.text).strip()
-    return whole if len(whole) <= limits.TEXT_CHARS_MAX else whole[: limits.TEXT_CHARS_MAX - len(_CUT)] + _CUT
+    whole = sanitize_text(command.text if command else comment.text).strip()
+    return (
+        whole
+        if len(whole) <= limits.TEXT_CHARS_MAX
+        else whole[: limits.TEXT_CHARS_MAX - len(_TRUNCATION_NOTICE)] + _TRUNCATION_NOTICE
+    )
 
 
-def _unhandled(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
+def _select_unhandled_events(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
     return {each.id: each.at_ms for each in events if each and not task.has_handled(each.id, each.at_ms)}
 
 
-def _has_handled(task: BoardTask, events: Mapping[str, int]) -> bool:
+def _has_handled_all_events(task: BoardTask, events: Mapping[str, int]) -> bool:
     return all(task.has_handled(event, at_ms) for event, at_ms in events.items())

@@ -1,6 +1,6 @@
-"""All that a helper has read about one issue, and what follows from it about rights.
+"""Holds everything that a helper has read about one issue, and derives from it who has rights.
 
-Everything that decides whose words reach an agent is here. It must err towards strangers.
+All code that decides whose words reach an agent is here. In doubt, it must treat a person as a stranger.
 """
 
 from __future__ import annotations
@@ -9,19 +9,21 @@ from dataclasses import dataclass
 
 from cluster.agents.forges.policy.comments import parse_marker
 from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeEvent, ForgeEventKind, ForgeIssue
-from cluster.agents.issues.policy.issue_tasks import text_hash
+from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
 from swoosh.state import BoardTask
 
 
 @dataclass(frozen=True, slots=True)
 class IssueView:
-    """An issue and its conversation. The issue must have been read after the conversation, and before the rest.
+    """Holds an issue and its conversation.
+
+    The issue must have been read after the conversation, and before the other fields.
 
     Attributes:
-        label: the label that releases issues, in lower case.
-        user: whose token the helper has.
-        writers: those of its author and its commenters who have rights in the repository.
-        is_unedited: the forge has shown that title and text have not changed since the ``labelling``.
+        label: This label, in lower case, turns issues into tasks.
+        user: The helper has this user's token.
+        writers: Lists the issue's author and commenters who have rights in the repository.
+        is_unedited: The forge has shown that the title and text have not changed since the ``trusted_label_event``.
     """
 
     issue: ForgeIssue
@@ -33,79 +35,87 @@ class IssueView:
 
     @property
     def is_labelled(self) -> bool:
-        """Whether it has the label, whoever has put it on."""
+        """Return whether the issue has the label, regardless of who put it on."""
         return self.label in self.issue.labels
 
     @property
-    def is_outside(self) -> bool:
-        """Whether its author is a stranger."""
+    def is_author_outsider(self) -> bool:
+        """Return whether the issue's author has no rights in the repository."""
         return self.issue.author not in self.writers
 
     @property
     def text_hash(self) -> str:
-        """Stands for its present title and text."""
-        return text_hash(self.issue.title, self.issue.text)
+        """Return the hash of the issue's current title and text."""
+        return hash_title_and_text(self.issue.title, self.issue.text)
 
-    def differs_from(self, task: BoardTask) -> bool:
-        """Whether the task has another title or text."""
+    def differs_from_task(self, task: BoardTask) -> bool:
+        """Return whether the task has another title or text than the issue."""
         return (task.title, task.text) != (self.issue.title, self.issue.text)
 
     @property
-    def labelling(self) -> ForgeEvent | None:
-        """The event in which the present label was put on, if a person with rights did that."""
-        event = self._last(ForgeEventKind.LABELLED, ForgeEventKind.UNLABELLED, label=self.label)
+    def trusted_label_event(self) -> ForgeEvent | None:
+        """Return the event that put the current label on, if a person with rights did that."""
+        event = self._find_last_event(ForgeEventKind.LABELLED, ForgeEventKind.UNLABELLED, label=self.label)
         is_on = event is not None and event.kind is ForgeEventKind.LABELLED and self.is_labelled
-        return event if event and is_on and self._had_rights(event) else None
+        return event if event and is_on and self._actor_had_rights(event) else None
 
     @property
-    def is_released(self) -> bool:
-        """Whether its present text may become that of a task."""
-        return self.is_labelled and (not self.is_outside or (self.labelling is not None and self.is_unedited))
+    def is_text_approved(self) -> bool:
+        """Return whether the issue's current text may become that of a task."""
+        return self.is_labelled and (
+            not self.is_author_outsider or (self.trusted_label_event is not None and self.is_unedited)
+        )
 
     def needs_edit_history(self, task: BoardTask | None) -> bool:
-        """Whether it matters if a stranger has edited the issue since the ``labelling``."""
-        return self.issue.is_open and self.is_outside and (task is None or self.differs_from(task))
+        """Return whether it matters if a stranger has edited the issue since the ``trusted_label_event``."""
+        return self.issue.is_open and self.is_author_outsider and (task is None or self.differs_from_task(task))
 
-    def has_news_since(self, earlier: IssueView | None) -> bool:
-        """Whether people have done something since an earlier view. SWOOSH's own comments are no news."""
-        return earlier is None or earlier._activity != self._activity
+    def has_activity_since(self, earlier: IssueView | None) -> bool:
+        """Return whether people have done something since an earlier view. SWOOSH's own comments do not count."""
+        return earlier is None or earlier._human_activity != self._human_activity
 
     @property
-    def _activity(self) -> object:
+    def _human_activity(self) -> object:
         return self.text_hash, self.conversation.events, self.steering_comments
 
     # --- closing and reopening ----------------------------------------------------------------------------------------
 
     @property
-    def closing(self) -> ForgeEvent | None:
-        """The last event in which it was closed."""
-        return self._last(ForgeEventKind.CLOSED)
+    def last_close_event(self) -> ForgeEvent | None:
+        """Return the last event that closed the issue."""
+        return self._find_last_event(ForgeEventKind.CLOSED)
 
     @property
-    def reopening(self) -> ForgeEvent | None:
-        """The event in which it was opened again after the ``closing``."""
-        event = self._last(ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)
+    def reopen_event(self) -> ForgeEvent | None:
+        """Return the event that reopened the issue after the ``last_close_event``, if any."""
+        event = self._find_last_event(ForgeEventKind.CLOSED, ForgeEventKind.REOPENED)
         return event if event and event.kind is ForgeEventKind.REOPENED else None
 
     def is_reopened_with_rights(self, task: BoardTask | None) -> bool:
-        """Whether the ``reopening`` counts. So does that by an author whom the nodes list, as the task then shows."""
-        event = self.reopening
-        return event is not None and (self._had_rights(event) or (task is not None and not task.outside))
+        """Return whether the ``reopen_event`` counts.
+
+        It does if a person with rights caused it, or if the task shows that the nodes trust the issue's author.
+        """
+        event = self.reopen_event
+        return event is not None and (self._actor_had_rights(event) or (task is not None and not task.outside))
 
     def counts_as_closed(self, task: BoardTask | None) -> bool:
-        """Whether it is closed, or only a stranger has opened it again and nobody has labelled it since."""
+        """Return whether the issue is closed, or only a stranger has reopened it and nobody has labelled it since."""
         if not self.issue.is_open:
             return True
-        if self.reopening is None or self.is_reopened_with_rights(task):
+        if self.reopen_event is None or self.is_reopened_with_rights(task):
             return False
         events = self.conversation.events
-        return self.labelling not in events[events.index(self.reopening) :]
+        return self.trusted_label_event not in events[events.index(self.reopen_event) :]
 
-    def _had_rights(self, event: ForgeEvent) -> bool:
-        """Forges let nobody label or reopen another's issue without rights. Authors can do both with their own."""
-        return not self.is_outside or event.by not in (self.issue.author, "")
+    def _actor_had_rights(self, event: ForgeEvent) -> bool:
+        """Return whether the person behind an event had rights.
 
-    def _last(self, *kinds: ForgeEventKind, label: str | None = None) -> ForgeEvent | None:
+        Forges let nobody label or reopen another's issue without rights, but authors can do both with their own.
+        """
+        return not self.is_author_outsider or event.by not in (self.issue.author, "")
+
+    def _find_last_event(self, *kinds: ForgeEventKind, label: str | None = None) -> ForgeEvent | None:
         found = (each for each in reversed(self.conversation.events) if each.kind in kinds and each.label == label)
         return next(found, None)
 
@@ -113,15 +123,15 @@ class IssueView:
 
     @property
     def steering_comments(self) -> list[ForgeComment]:
-        """The comments of people with rights, oldest first."""
+        """Return the comments of people with rights, oldest first."""
         return [each for each in self.conversation.comments if each.by in self.writers and parse_marker(each) is None]
 
     @property
-    def own_comments(self) -> list[ForgeComment]:
-        """SWOOSH's comments, oldest first. A stranger's copy of a marker means nothing."""
+    def swoosh_comments(self) -> list[ForgeComment]:
+        """Return SWOOSH's comments, oldest first. Ignore a stranger's comment that copies a marker."""
         trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
         return [each for each in trusted if parse_marker(each)]
 
-    def own_comment(self, marker: str) -> ForgeComment | None:
-        """SWOOSH's comment with this marker. If two helpers have each posted one, it is the older."""
-        return next((each for each in self.own_comments if parse_marker(each) == marker), None)
+    def find_swoosh_comment(self, marker: str) -> ForgeComment | None:
+        """Return SWOOSH's comment with this marker. If two helpers have each posted one, return the older."""
+        return next((each for each in self.swoosh_comments if parse_marker(each) == marker), None)

@@ -1,4 +1,4 @@
-"""What `swoosh clean` lists: things that take disk space, and whether they may go."""
+"""Defines the items that `swoosh clean` lists: things that take disk space, and whether they may be removed."""
 
 from __future__ import annotations
 
@@ -10,68 +10,68 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
-from cluster.agents.workspace.folders import delete
+from cluster.agents.workspace.folders import delete_folders
 
-_BLOCK_BYTES = 512
+_STAT_BLOCK_BYTES = 512
 
 
-class Use(StrEnum):
-    """Whether an item may be removed."""
+class Removability(StrEnum):
+    """Says whether an item may be removed."""
 
     UNNEEDED = "unneeded"
     UNMERGED = "unmerged"
-    """Nothing uses it, but it may be the only copy of some work. It is removed only if the user asks for that."""
+    """Nothing uses the item, but it may be the only copy of some work. It is removed only if the user asks for that."""
     KEPT = "kept"
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
-    """Files or refs of one kind.
+class CleanupItem:
+    """Groups files or refs of one kind for `swoosh clean`.
 
     Attributes:
         parts: the paths or refs.
-        size: in bytes.
-        remove: removes those of the parts that it is given. It raises OSError or RepositoryError if some are left.
+        size: their total size in bytes.
+        remove: removes the parts that it is given. It raises OSError or RepositoryError if some remain.
     """
 
     what: str
-    use: Use
+    use: Removability
     parts: tuple[str, ...]
     size: int
     remove: Callable[[list[str]], Awaitable[None]]
 
 
 async def remove_paths(paths: list[str]) -> None:
-    """Delete files and folders. Links are not followed.
+    """Delete files and folders, without following links.
 
     Raises:
-        OSError: one is left.
+        OSError: a path could not be deleted.
     """
     for path in map(Path, paths):
         if path.is_dir() and not path.is_symlink():
-            await delete(path)
+            await delete_folders(path)
         else:
             path.unlink(missing_ok=True)
     if left := [path for path in paths if os.path.lexists(path)]:
         raise OSError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
 
 
-def files(
-    what: str, use: Use, paths: Iterable[Path], remove: Callable[[list[str]], Awaitable[None]] = remove_paths
-) -> Item:
-    """The item of those paths that exist."""
+def build_files_item(
+    what: str, use: Removability, paths: Iterable[Path], remove: Callable[[list[str]], Awaitable[None]] = remove_paths
+) -> CleanupItem:
+    """Build a ``CleanupItem`` from those of the paths that exist."""
     found = sorted(set(filter(os.path.lexists, paths)))
-    return Item(what, use, tuple(map(str, found)), sum(map(size_of, found)), remove)
+    return CleanupItem(what, use, tuple(map(str, found)), sum(map(measure_disk_usage, found)), remove)
 
 
-def size_of(top: Path) -> int:
-    """The disk space of a file or folder. What is deleted meanwhile, or cannot be read, does not count."""
+def measure_disk_usage(top: Path) -> int:
+    """Return the disk space of a file or folder in bytes. Skip entries that are deleted meanwhile or cannot be read."""
     size, waiting = 0, [str(top)]
     while waiting:
         with suppress(OSError):
             path = waiting.pop()
             about = os.lstat(path)
-            size += about.st_blocks * _BLOCK_BYTES
+            size += about.st_blocks * _STAT_BLOCK_BYTES
             if stat.S_ISDIR(about.st_mode):
                 waiting += [f"{path}/{name}" for name in os.listdir(path)]
     return size

@@ -1,8 +1,8 @@
-"""The refs with which SWOOSH keeps the work of agents in the user's repository, and which of them are merged.
+"""Lists the refs that hold agents' work in the user's repository, and finds out which of them are merged.
 
-Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks and
-of discarded work. Equal files are not enough if the work is only in a ref's earlier commits, as after a revert or
-`git stash --include-untracked`. Branches on a remote are left alone, since they take no space here.
+Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks and of
+discarded work. Equal files are not enough if the work is only in a ref's earlier commits, as after a revert or `git
+stash --include-untracked`. Branches on a remote are left alone, since they take no space here.
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ from functools import partial
 from cluster.agents.git.branches import Branches, task_branch
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
-from cluster.agents.local.cleaning.items import Item, Use
+from cluster.agents.local.cleaning.items import CleanupItem, Removability
 
-_HEADS = "refs/heads/"
-WORK_PREFIXES = (
+_BRANCH_REF_PREFIX = "refs/heads/"
+WORK_REF_PREFIXES = (
     *("refs/swoosh/saved/", "refs/swoosh/published/", "refs/swoosh/adopted/", "refs/swoosh/unpushed/"),
     *("refs/heads/swoosh/kept/", "refs/heads/swoosh/tasks/"),
 )
-_TASK = re.compile(r"refs/(?:swoosh/(?:saved|published|unpushed)|heads/swoosh/(?:kept|tasks))/([^/]+)")
-_UNMERGED_BRANCHES = ("swoosh/tasks/*", "swoosh/kept/*", "swoosh/discarded/*")
-_OTHER_BRANCHES = (
-    *(f"--exclude={pattern}" for pattern in _UNMERGED_BRANCHES),
+_TASK_REF_PATTERN = re.compile(r"refs/(?:swoosh/(?:saved|published|unpushed)|heads/swoosh/(?:kept|tasks))/([^/]+)")
+_UNMERGED_BRANCH_GLOBS = ("swoosh/tasks/*", "swoosh/kept/*", "swoosh/discarded/*")
+_OTHER_BRANCHES_ARGUMENTS = (
+    *(f"--exclude={pattern}" for pattern in _UNMERGED_BRANCH_GLOBS),
     "--branches",
-    *(f"--exclude=*/{pattern}" for pattern in _UNMERGED_BRANCHES),
+    *(f"--exclude=*/{pattern}" for pattern in _UNMERGED_BRANCH_GLOBS),
     "--remotes",
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Ref:
-    """A ref with work. ``seconds`` is the date of its commit, since 1970."""
+class WorkRef:
+    """Describes a ref that holds saved work. ``seconds`` is the date of its commit, in seconds since 1970."""
 
     name: str
     commit: str
@@ -43,90 +43,106 @@ class Ref:
 
     @property
     def task(self) -> str | None:
-        """The task that it belongs to. None for a commit that a person has submitted."""
-        found = _TASK.match(self.name)
+        """Return the id of the ref's task, or None for a commit that a person has submitted."""
+        found = _TASK_REF_PATTERN.match(self.name)
         return found[1] if found else None
 
 
 @dataclass(frozen=True, slots=True)
-class SavedWork:
-    """The refs with work, and what the other branches contain.
+class WorkRefInventory:
+    """Holds the refs with saved work, and records which of that work the other branches contain.
 
     Attributes:
         branches: the arguments for `git log` that name those other branches.
-        merged: the commits of those refs whose work is merged.
-        merges: {task: the date of its newest merge}.
+        merged: the commits of the refs whose work is merged.
+        merges: maps each task to the date of its newest merge.
     """
 
     home: Home
-    refs: tuple[Ref, ...]
+    refs: tuple[WorkRef, ...]
     branches: tuple[str, ...]
     merged: frozenset[str]
     merges: dict[str, int]
 
     @classmethod
-    async def read(cls, home: Home, remote_tips: Sequence[str]) -> SavedWork:
-        """``remote_tips`` are commits of the remote's target, for which no local ref may exist."""
-        git, branches = Git(home.git_folder), (*_OTHER_BRANCHES, *remote_tips)
+    async def read(cls, home: Home, remote_tips: Sequence[str]) -> WorkRefInventory:
+        """Read the refs and merges from the repository.
+
+        ``remote_tips`` are commits of the remote's target, for which no local ref may exist.
+        """
+        git, branches = Git(home.git_folder), (*_OTHER_BRANCHES_ARGUMENTS, *remote_tips)
         fields = "--format=%(refname) %(objectname) %(tree) %(committerdate:unix)"
-        rows = [line.split() for line in (await git("for-each-ref", fields, *WORK_PREFIXES)).splitlines()]
-        refs = tuple(Ref(row[0], row[1], row[2], int(row[3])) for row in rows if len(row) == 4)  # others name no commit
+        rows = [line.split() for line in (await git("for-each-ref", fields, *WORK_REF_PREFIXES)).splitlines()]
+        refs = tuple(
+            WorkRef(row[0], row[1], row[2], int(row[3])) for row in rows if len(row) == 4
+        )  # others name no commit
         trailers = "--format=%ct %(trailers:key=Task,valueonly,separator=%x20)"
         merges: dict[str, int] = {}
         for line in (await git("rev-list", "--merges", "--no-commit-header", trailers, *branches, "--")).split("\n"):
             seconds, _, tasks = line.partition(" ")
             for task in tasks.split():
                 merges[task] = max(int(seconds), merges.get(task, 0))
-        return cls(home, refs, branches, await _merged_commits(git, refs, branches), merges)
+        return cls(home, refs, branches, await _find_merged_commits(git, refs, branches), merges)
 
-    def tasks_under_way(self) -> set[str]:
-        """As far as git can tell: the tasks that have their own branch, or work that is newer than their last merge."""
+    def find_unfinished_tasks(self) -> set[str]:
+        """Return the tasks that look unfinished in git: those with their own branch, or with work that is newer
+        than their last merge.
+        """
         return {
             ref.task
             for ref in self.refs
-            if ref.task and (ref.name == _HEADS + task_branch(ref.task) or ref.seconds > self.merges.get(ref.task, 0))
+            if ref.task
+            and (ref.name == _BRANCH_REF_PREFIX + task_branch(ref.task) or ref.seconds > self.merges.get(ref.task, 0))
         }
 
-    async def items(self, finished: Collection[str]) -> list[Item]:
-        """The refs, by whether their task is among the ``finished`` ones, and whether their work is merged."""
-        groups: dict[Use, list[Ref]] = {use: [] for use in Use}
+    async def group_into_items(self, finished: Collection[str]) -> list[CleanupItem]:
+        """Group the refs into items by whether their task is among the ``finished`` ones, and whether their work is
+        merged.
+        """
+        groups: dict[Removability, list[WorkRef]] = {use: [] for use in Removability}
         for ref in self.refs:
             is_merged = ref.commit in self.merged
             if ref.task in finished or (ref.task is None and is_merged):
-                groups[Use.UNNEEDED if is_merged else Use.UNMERGED].append(ref)
+                groups[Removability.UNNEEDED if is_merged else Removability.UNMERGED].append(ref)
             else:
-                groups[Use.KEPT].append(ref)
+                groups[Removability.KEPT].append(ref)
         titles = {
-            Use.UNNEEDED: "refs with merged work",
-            Use.UNMERGED: "refs with other work on finished tasks",
-            Use.KEPT: "refs with work on unfinished tasks",
+            Removability.UNNEEDED: "refs with merged work",
+            Removability.UNMERGED: "refs with other work on finished tasks",
+            Removability.KEPT: "refs with work on unfinished tasks",
         }
-        return [await self._item(titles[use], use, refs) for use, refs in groups.items() if refs]
+        return [await self._build_refs_item(titles[use], use, refs) for use, refs in groups.items() if refs]
 
-    async def _item(self, what: str, use: Use, refs: list[Ref]) -> Item:
+    async def _build_refs_item(self, what: str, use: Removability, refs: list[WorkRef]) -> CleanupItem:
         commits = {ref.name: ref.commit for ref in refs}
         size = await Git(self.home.git_folder)(
             *("rev-list", "--objects", "--disk-usage", "--missing=allow-any", "--stdin", "--not", *self.branches, "--"),
             send="".join(f"{commit}\n" for commit in commits.values()),
         )
-        return Item(what, use, tuple(commits), int(size), partial(self._delete, commits))
+        return CleanupItem(what, use, tuple(commits), int(size), partial(self._delete_refs, commits))
 
-    async def _delete(self, commits: dict[str, str], names: list[str]) -> None:
-        """Delete refs unless they have moved. A branch that is checked out stays.
+    async def _delete_refs(self, commits: dict[str, str], names: list[str]) -> None:
+        """Delete refs unless they have moved. Keep a branch that is checked out.
 
         Raises:
-            GitError, OSError: some are left.
+            GitError, OSError: some refs were not deleted.
         """
-        others = "".join(f"delete {name} {commits[name]}\n" for name in names if not name.startswith(_HEADS))
+        others = "".join(
+            f"delete {name} {commits[name]}\n" for name in names if not name.startswith(_BRANCH_REF_PREFIX)
+        )
         await Git(self.home.git_folder)("update-ref", "--stdin", send=others)
         local = Branches(self.home.git_folder)
-        branches = {name.removeprefix(_HEADS): commits[name] for name in names if name.startswith(_HEADS)}
+        branches = {
+            name.removeprefix(_BRANCH_REF_PREFIX): commits[name]
+            for name in names
+            if name.startswith(_BRANCH_REF_PREFIX)
+        }
         if left := [branch for branch, commit in branches.items() if not await local.move(branch, "", commit)]:
             raise OSError(f"the branch {left[0]} stays, because it is checked out or has just moved")
 
 
-async def _merged_commits(git: Git, refs: Sequence[Ref], branches: Sequence[str]) -> frozenset[str]:
-    """The commits of those refs whose work is on the branches."""
+async def _find_merged_commits(git: Git, refs: Sequence[WorkRef], branches: Sequence[str]) -> frozenset[str]:
+    """Return the commits of those refs whose work is on the branches."""
     listing = ("rev-list", "--no-commit-header")
     trees = dict(line.split() for line in (await git(*listing, "--format=%H %T", *branches, "--")).splitlines())
     asked = "".join(f"{ref.commit}\n" for ref in refs)
@@ -134,7 +150,7 @@ async def _merged_commits(git: Git, refs: Sequence[Ref], branches: Sequence[str]
     parents = {commit: its_parents for commit, *its_parents in map(str.split, beyond.splitlines())}
     merged_trees = set(trees.values())
 
-    def has_earlier_work(ref: Ref) -> bool:
+    def has_earlier_work(ref: WorkRef) -> bool:
         """Whether it ends with the files that it began with, or has a root commit, which a stash has for new files."""
         seen, waiting = set[str](), [ref.commit]
         while waiting:

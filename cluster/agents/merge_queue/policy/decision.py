@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from cluster.agents.policy.merging.check_results import Results
+from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from swoosh import limits
 from swoosh.state import Check, CheckPurpose
 
@@ -74,7 +74,7 @@ class TargetBroken:
 QueueDecision = CheckBatch | CheckTarget | MergeBatch | BlameFirst | TargetBroken
 
 
-def choose_batch_size(results: Results) -> int:
+def choose_batch_size(results: RecordedCheckResults) -> int:
     """Return how many submissions to check together. The number grows with passes, and shrinks with failures."""
     batches = [each for each in results.checks if each.purpose == CheckPurpose.BATCH]
     failed_alone = Counter(each.tree for each in batches if each.tasks == 1 and not each.passed)
@@ -83,7 +83,7 @@ def choose_batch_size(results: Results) -> int:
     return max(1, min(BATCH_MAX, round(_BATCH_FRACTION * good / bad))) if bad else BATCH_MAX
 
 
-def count_candidates_needed(results: Results, next_checks: Sequence[Check]) -> int:
+def count_candidates_needed(results: RecordedCheckResults, next_checks: Sequence[Check]) -> int:
     """Return how many candidates ``decide_queue_step`` needs, given the checks of the next submission.
 
     A submission that was checked before may be part of a tree that has passed, or of one that is being bisected.
@@ -93,7 +93,9 @@ def count_candidates_needed(results: Results, next_checks: Sequence[Check]) -> i
     return BATCH_MAX if next_checks else choose_batch_size(results)
 
 
-def decide_queue_step(candidates: Sequence[MergeCandidate], results: Results, *, retest: bool) -> QueueDecision:
+def decide_queue_step(
+    candidates: Sequence[MergeCandidate], results: RecordedCheckResults, *, retest: bool
+) -> QueueDecision:
     """Decide the next step of the queue. ``retest`` means that it is time to check a broken target again.
 
     There must be at least one candidate, unless the target is broken.
@@ -104,7 +106,7 @@ def decide_queue_step(candidates: Sequence[MergeCandidate], results: Results, *,
         if retest:
             return CheckTarget()
         return CheckBatch(1) if candidates else TargetBroken()
-    failing = next((size for size, each in enumerate(candidates, 1) if results.failures(each.tree)), None)
+    failing = next((size for size, each in enumerate(candidates, 1) if results.list_recent_failures(each.tree)), None)
     if failing is None:
         return CheckBatch(min(choose_batch_size(results), len(candidates)))
     if failing > 1:
@@ -112,7 +114,7 @@ def decide_queue_step(candidates: Sequence[MergeCandidate], results: Results, *,
     return _decide_after_failure(candidates[0], results)
 
 
-def _find_passed_batch(candidates: Sequence[MergeCandidate], results: Results) -> MergeBatch | None:
+def _find_passed_batch(candidates: Sequence[MergeCandidate], results: RecordedCheckResults) -> MergeBatch | None:
     """Find the longest run of leading candidates that have passed one check together, on any machine."""
     for size in range(len(candidates), 0, -1):
         last = candidates[size - 1]
@@ -123,10 +125,12 @@ def _find_passed_batch(candidates: Sequence[MergeCandidate], results: Results) -
     return None
 
 
-def _decide_after_failure(first: MergeCandidate, results: Results) -> QueueDecision:
+def _decide_after_failure(first: MergeCandidate, results: RecordedCheckResults) -> QueueDecision:
     """Decide whether to blame the first candidate, whose tree has failed, or to run another check first."""
-    failures = results.failures(first.tree)
-    passes = [each for each in results.of(results.target) if each.passed and each.number > failures[0].number]
+    failures = results.list_recent_failures(first.tree)
+    passes = [
+        each for each in results.list_tree_checks(results.target) if each.passed and each.number > failures[0].number
+    ]
     if not passes or not results.has_passed(results.target):
         return CheckTarget()
     # Otherwise the failure was that of an earlier submission with the same files, and its cause may be gone.

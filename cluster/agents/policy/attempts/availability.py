@@ -1,14 +1,16 @@
-"""Whether a command can work now: when its agents pause for a cooldown, and when a fault is the task's after all.
+"""Tracks whether an agent command can work now.
+
+It decides when the agents pause for a cooldown, and when an error is the task's fault.
 
 A known cause, such as a usage limit, pauses all agents with that command: until the reset if the agent named one, and
-otherwise for twice as long each time. An error without a known cause may be the command's or the task's. It costs no
-try at first, and other tasks go ahead. If the command works with those and fails again with this one, the fault is the
-task's.
+otherwise for twice as long each time. An error without a known cause may be the command's or the task's. At first it
+does not count as a failed attempt, and other tasks go ahead. If the command works with those and fails again with this
+one, the task is at fault.
 
 A command that fails with one task after the other is probably broken. If it has never succeeded, its agents stop.
-Otherwise they pause after each further failure, so that a night is too short to use up the tries of a whole board.
+Otherwise they pause after each further failure, so that they cannot use up the retries of a whole board in one night.
 
-A restart forgets all this, which costs one more run to find out again.
+A restart forgets all this, and one more run is needed to find it out again.
 """
 
 from __future__ import annotations
@@ -18,44 +20,52 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from cluster.agents.policy.attempts import outcomes
-from cluster.agents.policy.runs import Unavailability
+from cluster.agents.policy.runs import AgentUnavailability
 from swoosh.client.tasks import Ending
 from swoosh.state import AttemptCause, AttemptOutcome
 
 COOLDOWN_MS_FIRST, COOLDOWN_MS_MAX = 10_000, 1_800_000
-RESET_MARGIN_MS = 2_000
-"""Clocks differ, so agents wait a little longer than until the reset."""
-RESET_MS_MAX = 8 * 24 * 3_600_000
-"""The longest limits are weekly. A later reset was misread."""
-RESETS_BELIEVED = 5
-"""After so many cooldowns in a row, they grow even if the agent keeps naming a reset in a moment."""
-ERRORS_UNTIL_BLAMED = 10
-"""After so many unexplained errors with one task, the fault is the task's if the command has ever worked."""
+LIMIT_RESET_MARGIN_MS = 2_000
+"""Agents wait this much longer than until the limit's reset, because clocks differ."""
+LIMIT_RESET_WAIT_MS_MAX = 8 * 24 * 3_600_000
+"""The longest usage limits are weekly, so a later reset time must have been misread."""
+COOLDOWNS_BEFORE_FORCED_BACKOFF = 5
+"""After this many consecutive cooldowns, their length grows even if the agent keeps reporting an imminent reset."""
+ERRORS_BEFORE_BLAMING_TASK = 10
+"""After this many unexplained errors with one task, the task is at fault, provided that the command has ever worked."""
 FAILED_TASKS_MAX = 3
-COOLDOWNS_UNTIL_HOPELESS = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
-"""After so many cooldowns in a row, only a person can help. Limits and outages end by themselves."""
-ONLY_FAILS = "its command has failed with one task after the other; `swoosh tasks` shows why"
-UNEXPLAINED = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
+COOLDOWNS_BEFORE_GIVING_UP = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
+"""After this many consecutive cooldowns for a cause, only a person can help.
+
+Limits and outages are not listed, since they end by themselves.
+"""
+COMMAND_KEEPS_FAILING_REASON = "its command has failed with one task after the other; `swoosh tasks` shows why"
+UNEXPLAINED_CAUSES = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Cooldown:
-    """Agents start nothing from ``since_ms`` to ``until_ms``. It is the ``number``-th cooldown in a row."""
+    """Describes a pause from ``since_ms`` to ``until_ms`` in which agents start nothing.
 
-    why: Unavailability
+    ``number`` counts the consecutive cooldowns.
+    """
+
+    why: AgentUnavailability
     since_ms: int
     until_ms: int
     number: int
 
     @property
-    def is_hopeless(self) -> bool:
-        """Whether waiting is unlikely to help any more."""
-        return self.number >= COOLDOWNS_UNTIL_HOPELESS.get(self.why.cause, self.number + 1)
+    def is_waiting_futile(self) -> bool:
+        """Return whether further waiting is unlikely to help."""
+        return self.number >= COOLDOWNS_BEFORE_GIVING_UP.get(self.why.cause, self.number + 1)
 
 
 @dataclass(frozen=True, slots=True)
 class RunFacts:
-    """When a run took place, how many ``agents`` have its command and role, and whether its machine lacks room."""
+    """Records when a run took place, how many ``agents`` share its command and role, and whether its machine is
+    short of resources.
+    """
 
     began_ms: int
     ended_ms: int
@@ -63,8 +73,8 @@ class RunFacts:
     has_shortage: bool
 
 
-class Availability:
-    """What the runs of one command in one role have shown so far."""
+class CommandAvailability:
+    """Tracks the errors and cooldowns of one agent command in one role."""
 
     def __init__(self) -> None:
         self.cooldown: Cooldown | None = None
@@ -82,33 +92,40 @@ class Availability:
         """The task of each run that has failed since the last success."""
         self._has_worked = self._has_succeeded = False
 
-    def settle(self, task: str, result: Ending | Unavailability, run: RunFacts) -> Ending:
-        """Note what a run has shown about the command, and return the outcome for its task."""
+    def record_run_result(self, task: str, result: Ending | AgentUnavailability, run: RunFacts) -> Ending:
+        """Record what a run has shown about the command, and return the outcome for its task."""
         if isinstance(result, Ending):
             failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
             if result.outcome != AttemptOutcome.INTERRUPTED:
-                self.ran(task, run.began_ms, failed=failed, succeeded=succeeded)
+                self.record_started_run(task, run.began_ms, failed=failed, succeeded=succeeded)
             if failed:
-                self.slow_down(run.agents, run.ended_ms)
+                self.back_off_after_failure(run.agents, run.ended_ms)
             return result
         if result.cause is AttemptCause.MACHINE and run.has_shortage:
-            return outcomes.unavailability(result)  # nobody is to blame, and the pool waits until there is room again
-        if self.blames(task, result):
-            self.ran(task, run.began_ms, failed=True, blamed=True)
-            return outcomes.failure(result.message)
-        self.could_not_run(task, result, run.began_ms, run.ended_ms)
-        return outcomes.unavailability(result)
+            return outcomes.build_unavailable_ending(
+                result
+            )  # nobody is to blame, and the pool waits until there is room again
+        if self.is_task_at_fault(task, result):
+            self.record_started_run(task, run.began_ms, failed=True, blamed=True)
+            return outcomes.build_failed_ending(result.message)
+        self.record_unavailable_run(task, result, run.began_ms, run.ended_ms)
+        return outcomes.build_unavailable_ending(result)
 
-    def note_other_role(self, result: Ending | Unavailability, run: RunFacts) -> None:
-        """Note a run of the same command in the other role. Workers and reviewers share one account."""
-        if isinstance(result, Unavailability) and result.cause not in UNEXPLAINED:
-            self.cool_down(result, run.began_ms, run.ended_ms)
+    def record_other_role_run(self, result: Ending | AgentUnavailability, run: RunFacts) -> None:
+        """Record a run of the same command in the other role.
 
-    def ran(
+        Its limits apply here too, since workers and reviewers share one account.
+        """
+        if isinstance(result, AgentUnavailability) and result.cause not in UNEXPLAINED_CAUSES:
+            self.start_cooldown(result, run.began_ms, run.ended_ms)
+
+    def record_started_run(
         self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False, blamed: bool = False
     ) -> None:
-        """Note a run that got going, whatever came of it, or one whose error was ``blamed`` on its task."""
-        self._note(task, began_ms)
+        """Record a run in which the command worked, regardless of its outcome, or one whose error was ``blamed`` on
+        its task.
+        """
+        self._record_latest_run(task, began_ms)
         self._has_worked = True
         if succeeded:
             self._has_succeeded, self._failures = True, []
@@ -122,70 +139,79 @@ class Availability:
         if self.cooldown is not None and began_ms >= self.cooldown.since_ms:
             self.cooldown = None
 
-    def blames(self, task: str, why: Unavailability) -> bool:
-        """Whether this error is the task's fault."""
-        if why.cause not in UNEXPLAINED or not self._errors[task]:
+    def is_task_at_fault(self, task: str, why: AgentUnavailability) -> bool:
+        """Return whether this error is the task's fault, and not the command's."""
+        if why.cause not in UNEXPLAINED_CAUSES or not self._errors[task]:
             return False
-        if self._errors[task] >= ERRORS_UNTIL_BLAMED:
+        if self._errors[task] >= ERRORS_BEFORE_BLAMING_TASK:
             return self._has_worked
         others = [began_ms for other, began_ms in self._worked.items() if other != task]
         # A run that began before the first error does not show that the command still works.
         return any(began_ms is not None and began_ms >= self._first_error_ms[task] for began_ms in others[-1:])
 
-    def could_not_run(self, task: str, why: Unavailability, began_ms: int, now_ms: int) -> None:
-        """Note a run that was unavailable, and begin a cooldown."""
-        self._note(task, None)
+    def record_unavailable_run(self, task: str, why: AgentUnavailability, began_ms: int, now_ms: int) -> None:
+        """Record a run in which the agent was unavailable, and start a cooldown."""
+        self._record_latest_run(task, None)
         if not self._errors[task]:
             self._first_error_ms[task] = now_ms
-        self._errors[task] += why.cause in UNEXPLAINED
-        self.cool_down(why, began_ms, now_ms)
+        self._errors[task] += why.cause in UNEXPLAINED_CAUSES
+        self.start_cooldown(why, began_ms, now_ms)
 
-    def cool_down(self, why: Unavailability, began_ms: int, now_ms: int) -> None:
-        """Begin a cooldown because of a run that began at ``began_ms``. Runs that fail together make one cooldown."""
+    def start_cooldown(self, why: AgentUnavailability, began_ms: int, now_ms: int) -> None:
+        """Start a cooldown because of a run that began at ``began_ms``.
+
+        Runs that fail together cause only one cooldown.
+        """
         last = self.cooldown
         number = 1 if last is None else last.number + (began_ms >= last.since_ms)
         doublings = number - 1 - (why.cause is AttemptCause.UNKNOWN)  # the first time, another task is tried at once
-        until = now_ms + (0 if doublings < 0 else _cooldown_ms(doublings))
-        if why.until_ms is not None and now_ms < why.until_ms <= now_ms + RESET_MS_MAX:
-            least = _cooldown_ms(number - RESETS_BELIEVED - 1) if number > RESETS_BELIEVED else 0
-            until = max(why.until_ms + RESET_MARGIN_MS, now_ms + least)
+        until = now_ms + (0 if doublings < 0 else _compute_cooldown_ms(doublings))
+        if why.until_ms is not None and now_ms < why.until_ms <= now_ms + LIMIT_RESET_WAIT_MS_MAX:
+            least = (
+                _compute_cooldown_ms(number - COOLDOWNS_BEFORE_FORCED_BACKOFF - 1)
+                if number > COOLDOWNS_BEFORE_FORCED_BACKOFF
+                else 0
+            )
+            until = max(why.until_ms + LIMIT_RESET_MARGIN_MS, now_ms + least)
         if last is None or number > last.number or until > last.until_ms:
             self.cooldown = Cooldown(why, now_ms, until, number)
 
-    def in_order(self, tasks: Iterable[str]) -> Iterator[str]:
-        """The tasks, with those last that the command had trouble with, so that they keep no others waiting.
+    def order_problem_tasks_last(self, tasks: Iterable[str]) -> Iterator[str]:
+        """Yield the tasks, with those on which the command had errors last, so that they do not delay the others.
 
-        What looks like a limit or an outage may be caused by a task, too, if it comes with that task again. Only
-        as many tasks are examined as the caller takes.
+        An apparent limit or outage may also be caused by a task, if it recurs with that task. Only as many tasks are
+        examined as the caller consumes.
         """
         troubled = []
         for task in tasks:
-            if any(self._trouble(task)):
+            if any(self._rank_task_problems(task)):
                 troubled.append(task)
             else:
                 yield task
-        yield from sorted(troubled, key=self._trouble)
+        yield from sorted(troubled, key=self._rank_task_problems)
 
-    def _trouble(self, task: str) -> tuple[int, bool, bool]:
+    def _rank_task_problems(self, task: str) -> tuple[int, bool, bool]:
         return self._errors[task], self._unavailable[task] > 1, task in self._failed
 
-    def only_fails(self, agents: int) -> bool:
-        """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""
+    def is_command_broken(self, agents: int) -> bool:
+        """Return whether the command has failed with so many tasks, and succeeded with none, that it is probably
+        wrong.
+        """
         return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_MAX + agents - 1
 
-    def slow_down(self, agents: int, now_ms: int) -> None:
-        """After a failure, pause if the command has failed with many tasks since its last success."""
+    def back_off_after_failure(self, agents: int, now_ms: int) -> None:
+        """Start a cooldown after a failure if the command has failed with many tasks since its last success."""
         most = FAILED_TASKS_MAX + agents - 1
         if self._has_succeeded and self.cooldown is None and len(set(self._failures)) >= most:
             rounds = (len(self._failures) - most) // agents
-            why = Unavailability(AttemptCause.UNKNOWN, ONLY_FAILS)
-            self.cooldown = Cooldown(why, now_ms, now_ms + _cooldown_ms(rounds), 0)
+            why = AgentUnavailability(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)
+            self.cooldown = Cooldown(why, now_ms, now_ms + _compute_cooldown_ms(rounds), 0)
 
-    def _note(self, task: str, began_ms: int | None) -> None:
+    def _record_latest_run(self, task: str, began_ms: int | None) -> None:
         self._worked.pop(task, None)
         self._worked[task] = began_ms
         self._unavailable[task] = self._unavailable[task] + 1 if began_ms is None else 0
 
 
-def _cooldown_ms(doublings: int) -> int:
+def _compute_cooldown_ms(doublings: int) -> int:
     return min(COOLDOWN_MS_FIRST << min(doublings, 20), COOLDOWN_MS_MAX)

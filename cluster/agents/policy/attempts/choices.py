@@ -7,12 +7,16 @@ from collections.abc import Sequence
 from swoosh.state import Choice
 
 
-def choice_named(choices: Sequence[Choice], written: str) -> Choice | None:
-    """The one choice with this id or label. Case, a full stop and Markdown's emphasis do not matter."""
+def find_matching_choice(choices: Sequence[Choice], written: str) -> Choice | None:
+    """Return the only choice with this id or label, or None. Ignore case, a full stop and Markdown emphasis."""
     exact = [each for each in choices if each.id == written]
-    found = exact or [each for each in choices if _plain(written) in (_plain(each.id), _plain(each.label))]
+    found = exact or [
+        each
+        for each in choices
+        if _normalize_answer(written) in (_normalize_answer(each.id), _normalize_answer(each.label))
+    ]
     return found[0] if len(found) == 1 else None
 
 
-def _plain(text: str) -> str:
+def _normalize_answer(text: str) -> str:
     return text.strip("`*. ").casefold()

@@ -1,7 +1,7 @@
-"""Decides whether one more attempt fits into memory. All sizes are bytes.
+"""Decides whether one more attempt fits into memory. All sizes are in bytes.
 
-An attempt is small when it starts, and grows later. So each counts from its start with what earlier ones took at their
-peak. One attempt may always run, or a small machine would do nothing at all.
+An attempt is small when it starts, and grows later. So from its start, each attempt is assumed to need the peak memory
+of earlier ones. One attempt may always run, or a small machine would do nothing at all.
 """
 
 from __future__ import annotations
@@ -11,52 +11,60 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 MB, GB = 10**6, 10**9
-ASSUMED = 2 * GB
-"""What a coding agent takes, together with the tests that it runs, until that is measured."""
-RESERVE = 256 << 20
-"""What is left free for the rest of the machine."""
-PEAKS_KEPT = 20
-_MARGIN_PERCENT = 10
-_UNITS = {"m": MB, "g": GB, "mi": 1 << 20, "gi": 1 << 30}
+DEFAULT_ATTEMPT_BYTES = 2 * GB
+"""A coding agent and the tests that it runs are assumed to need this much memory until that is measured."""
+RESERVED_MEMORY_BYTES = 256 << 20
+"""This much memory is left free for the rest of the machine."""
+MEMORY_PEAKS_KEPT = 20
+_SAFETY_MARGIN_PERCENT = 10
+_BYTES_PER_UNIT = {"m": MB, "g": GB, "mi": 1 << 20, "gi": 1 << 30}
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
-    """What a running attempt has now, and what it is expected to take at its peak."""
+class AttemptMemory:
+    """Holds a running attempt's current memory use and its expected peak."""
 
     used: int
     expected: int
 
 
-def expected(finished: Sequence[int], others: Iterable[int], assumed: int) -> int:
-    """What an attempt will take, given the peaks of those that have ``finished`` their work.
+def estimate_attempt_memory(finished: Sequence[int], others: Iterable[int], assumed: int) -> int:
+    """Estimate an attempt's peak memory from the peaks of the attempts that have ``finished`` their work.
 
-    The peaks of ``others`` can only raise that, since they still run, or may have failed before they grew.
+    The peaks of ``others`` can only raise the estimate, since they are still running or may have failed before they
+    grew.
     """
-    measured = max([0, *finished, *others]) * (100 + _MARGIN_PERCENT) // 100
+    measured = max([0, *finished, *others]) * (100 + _SAFETY_MARGIN_PERCENT) // 100
     return measured if finished else max(measured, assumed)
 
 
-def why_no_room(needed: int, running: Sequence[Share], available: int, limit: int | None) -> str | None:
-    """Why an attempt that takes ``needed`` must wait. ``available`` is what the machine has free now."""
+def explain_memory_shortage(
+    needed: int, running: Sequence[AttemptMemory], available: int, limit: int | None
+) -> str | None:
+    """Return why an attempt that needs ``needed`` bytes must wait, or None if it fits.
+
+    ``available`` is the machine's free memory.
+    """
     if not running:
         return None
     others = f"{len(running)} {'is' if len(running) == 1 else 'are'} running"
-    fact = f"an attempt may take {size_text(needed)}, {others}"
+    fact = f"an attempt may take {format_memory_size(needed)}, {others}"
     if limit is not None and needed + sum(each.expected for each in running) > limit:
-        return f"{fact}, and --memory allows {size_text(limit)} in all"
-    left = available - RESERVE - sum(max(each.expected - each.used, 0) for each in running)
-    return f"{fact}, and this machine has {size_text(max(left, 0))} left for another" if needed > left else None
+        return f"{fact}, and --memory allows {format_memory_size(limit)} in all"
+    left = available - RESERVED_MEMORY_BYTES - sum(max(each.expected - each.used, 0) for each in running)
+    return (
+        f"{fact}, and this machine has {format_memory_size(max(left, 0))} left for another" if needed > left else None
+    )
 
 
-def parse_size(text: str) -> int:
-    """A size such as ``800MB``, ``1.5G`` or ``8GiB``. Raises ValueError."""
+def parse_memory_size(text: str) -> int:
+    """Parse a size such as ``800MB``, ``1.5G`` or ``8GiB`` into bytes. Raise ``ValueError`` if it is invalid."""
     found = re.fullmatch(r"([0-9]{1,7}(?:\.[0-9]{1,6})?) ?([mg]i?)b?", text.strip().lower())
-    if not found or (size := round(float(found[1]) * _UNITS[found[2]])) < MB:
+    if not found or (size := round(float(found[1]) * _BYTES_PER_UNIT[found[2]])) < MB:
         raise ValueError(f"expected a size with its unit, such as 800MB or 16GB, and not {text[:80]!r}")
     return size
 
 
-def size_text(size: int) -> str:
-    """A size for people, such as ``1.5 GB``."""
+def format_memory_size(size: int) -> str:
+    """Format a number of bytes for people, such as ``1.5 GB``."""
     return f"{round(size / GB, 1):g} GB" if size >= GB else f"{round(size / MB)} MB"

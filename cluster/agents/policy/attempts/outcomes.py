@@ -1,4 +1,4 @@
-"""What a finished run means for its task. The first rule that fits decides:
+"""Decides the outcome of a finished run for its task. The first matching rule applies:
 
 1. A login error, a limit or an outage makes the agent unavailable.
 2. A question waits for a person, and so does a request that nobody has answered in time.
@@ -7,7 +7,7 @@
 5. A command that fails at once, in a follow-up or without a change, may be at fault itself; availability.py decides.
 6. Any other error, and a timeout, is a failure.
 7. A run that changed nothing has failed, unless it says that the earlier work is complete.
-8. All else goes to the submission gate.
+8. Everything else goes to the submission gate.
 """
 
 from __future__ import annotations
@@ -15,156 +15,178 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.agents.policy import text
-from cluster.agents.policy.attempts.agent_requests import as_question
+from cluster.agents.policy.attempts.agent_requests import format_unanswered_request
 from cluster.agents.policy.attempts.replies import (
-    Approval,
-    Complete,
-    GivingUp,
-    Question,
-    Rejection,
-    signal_in,
+    CompleteSignal,
+    GivingUpSignal,
+    QuestionSignal,
+    ReviewerApproval,
+    ReviewerRejection,
+    parse_agent_signal,
+    parse_review_verdict,
     sounds_like_a_verdict,
-    verdict_in,
 )
-from cluster.agents.policy.runs import Run, Stop, Unavailability
+from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, FinishedAgentRun
 from cluster.agents.policy.scheduling import scheduler
-from swoosh.client.tasks import Ending, Seen
+from swoosh.client.tasks import BoardSnapshot, Ending
 from swoosh.state import AttemptCause, AttemptOutcome
 
-AT_ONCE_SECONDS = 10.0
-"""A command that fails sooner than this has hardly begun."""
+IMMEDIATE_FAILURE_SECONDS = 10.0
+"""A command that fails within this time is considered to have barely started."""
 
 
 @dataclass(frozen=True, slots=True)
-class Finished:
-    """The work goes to the submission gate."""
+class ReadyForSubmissionGate:
+    """Indicates that the work is finished and goes to the submission gate."""
 
 
 @dataclass(frozen=True, slots=True)
-class Circumstances:
-    """What is known about an attempt beside its run.
+class AttemptCircumstances:
+    """Holds the facts about an attempt that its run does not show.
 
     Attributes:
-        board: as it is after the run.
-        merges: how many tasks were finished when the attempt began.
-        changed: the attempt changed files, wrote resumed ones again, or made commits.
-        slept: the machine slept during the attempt.
-        is_follow_up: the attempt has had an earlier run, which may have made the changes.
+        board: It is the board after the run.
+        merges: It counts the tasks that were finished when the attempt began.
+        changed: The attempt changed files, rewrote resumed ones, or made commits.
+        slept: The machine slept during the attempt.
+        is_follow_up: The attempt has had an earlier run, which may have made the changes.
     """
 
     task: str
-    board: Seen
+    board: BoardSnapshot
     merges: int
     changed: bool
     slept: bool
     is_follow_up: bool = False
 
 
-def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailability:
-    """What follows from a worker's run."""
+def decide_work_outcome(
+    run: FinishedAgentRun, about: AttemptCircumstances
+) -> ReadyForSubmissionGate | Ending | AgentUnavailability:
+    """Decide the outcome of a worker's run."""
     if run.unanswered:
-        return question(as_question(run.unanswered))
-    signal = signal_in(run.reply) if run.exit.stop is Stop.EXITED else None
+        return build_question_ending(format_unanswered_request(run.unanswered))
+    signal = parse_agent_signal(run.reply) if run.exit.stop is CommandEndCause.EXITED else None
     if run.unavailable and (run.structured or signal is None):
         return run.unavailable
-    if isinstance(signal, Question):
-        return question(signal.text)
-    if isinstance(signal, GivingUp):
-        return giving_up(signal, about.task, about.board, about.merges)
+    if isinstance(signal, QuestionSignal):
+        return build_question_ending(signal.text)
+    if isinstance(signal, GivingUpSignal):
+        return build_give_up_ending(signal, about.task, about.board, about.merges)
     if not run.succeeded:
-        return _after_error(run, slept=about.slept, is_early=about.is_follow_up or not about.changed)
-    if not about.changed and not isinstance(signal, Complete):
-        return failure(f"nothing was changed; {_last_output(run)}")
-    return Finished()
+        return _classify_run_error(run, slept=about.slept, is_early=about.is_follow_up or not about.changed)
+    if not about.changed and not isinstance(signal, CompleteSignal):
+        return build_failed_ending(f"nothing was changed; {_describe_last_output(run)}")
+    return ReadyForSubmissionGate()
 
 
-def of_review(run: Run, *, conversational: bool, slept: bool) -> Approval | Rejection | Ending | Unavailability:
-    """What follows from a reviewer's run. A ``conversational`` program must give its verdict in words; any other, such
-    as a test suite, gives it by its exit code."""
+def decide_review_outcome(
+    run: FinishedAgentRun, *, conversational: bool, slept: bool
+) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
+    """Decide the outcome of a reviewer's run.
+
+    A ``conversational`` program must give its verdict in words; any other, such as a test suite, gives it by its exit
+    code.
+    """
     if run.unanswered:
-        return question(as_question(run.unanswered))
-    signal, verdict = signal_in(run.reply), verdict_in(run.reply)
+        return build_question_ending(format_unanswered_request(run.unanswered))
+    signal, verdict = parse_agent_signal(run.reply), parse_review_verdict(run.reply)
     if run.unavailable and (run.structured or (conversational and verdict is None)):
         return run.unavailable
-    if run.exit.stop is not Stop.EXITED or run.error or (slept and not run.succeeded):
-        return _after_error(run, slept=slept, is_early=True)
-    if isinstance(verdict, Rejection):
-        return Rejection(text.head(verdict.reason) or "the reviewer gave no reason")
-    if isinstance(signal, Question):
-        return question(signal.text)
-    if isinstance(signal, GivingUp):
-        return failure(signal.reason or "the reviewer gave up")
+    if run.exit.stop is not CommandEndCause.EXITED or run.error or (slept and not run.succeeded):
+        return _classify_run_error(run, slept=slept, is_early=True)
+    if isinstance(verdict, ReviewerRejection):
+        return ReviewerRejection(text.sanitize_head(verdict.reason) or "the reviewer gave no reason")
+    if isinstance(signal, QuestionSignal):
+        return build_question_ending(signal.text)
+    if isinstance(signal, GivingUpSignal):
+        return build_failed_ending(signal.reason or "the reviewer gave up")
     if not conversational:
-        return Approval() if run.succeeded else Rejection(_error(run))
+        return ReviewerApproval() if run.succeeded else ReviewerRejection(_describe_run_error(run))
     if not run.succeeded:
-        return _after_error(run, slept=False, is_early=verdict is None)
-    return verdict or failure(f"it gave no clear verdict, APPROVE or REJECT; {_last_output(run)}")
+        return _classify_run_error(run, slept=False, is_early=verdict is None)
+    return verdict or build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT; {_describe_last_output(run)}")
 
 
-def is_conversational(run: Run) -> bool:
-    """Whether this run shows that its program answers in words."""
+def is_conversational(run: FinishedAgentRun) -> bool:
+    """Return whether this run shows that its program answers in words."""
     return run.conversational or sounds_like_a_verdict(run.reply)
 
 
-def failed_at_once(run: Run) -> bool:
-    """Whether the command ended with an error before it can have done much."""
-    return run.exit.stop is Stop.EXITED and not run.succeeded and run.exit.seconds < AT_ONCE_SECONDS
+def has_failed_immediately(run: FinishedAgentRun) -> bool:
+    """Return whether the command exited with an error before it could have done much."""
+    return (
+        run.exit.stop is CommandEndCause.EXITED and not run.succeeded and run.exit.seconds < IMMEDIATE_FAILURE_SECONDS
+    )
 
 
-def unexplained(run: Run) -> Unavailability:
-    """For a command that fails in a way that says nothing about its task."""
-    return run.unavailable or Unavailability(AttemptCause.UNKNOWN, _error(run))
+def derive_unavailability(run: FinishedAgentRun) -> AgentUnavailability:
+    """Return the unavailability of a command whose failure says nothing about its task."""
+    return run.unavailable or AgentUnavailability(AttemptCause.UNKNOWN, _describe_run_error(run))
 
 
-def giving_up(signal: GivingUp, task: str, board: Seen, began_at: int) -> Ending:
-    """The outcome of an attempt that gave up. It began when ``began_at`` tasks were finished."""
-    reason = text.head(signal.reason) or "the agent gave up, and gave no reason"
-    if needs := scheduler.new_dependencies(board, task, signal.needs):
+def build_give_up_ending(signal: GivingUpSignal, task: str, board: BoardSnapshot, began_at: int) -> Ending:
+    """Build the outcome of an attempt that gave up.
+
+    ``began_at`` is the number of tasks that were finished when it began.
+    """
+    reason = text.sanitize_head(signal.reason) or "the agent gave up, and gave no reason"
+    if needs := scheduler.select_new_dependencies(board, task, signal.needs):
         return Ending(AttemptOutcome.BLOCKED, reason, needs=needs)
-    if scheduler.others_can_help(board, task, began_at):
-        until = began_at + scheduler.merges_to_wait(board.tasks[task])
+    if scheduler.can_other_tasks_help(board, task, began_at):
+        until = began_at + scheduler.compute_merges_to_wait(board.tasks[task])
         return Ending(AttemptOutcome.BLOCKED, reason, until_merges=until)
-    return failure(reason)
+    return build_failed_ending(reason)
 
 
-def question(asked: str) -> Ending:
-    """The outcome of an attempt that needs an answer."""
-    return Ending(AttemptOutcome.QUESTION, text.head(asked, 4 * text.CHARS) or "the agent asked, but wrote no question")
+def build_question_ending(asked: str) -> Ending:
+    """Build the outcome of an attempt that needs an answer."""
+    return Ending(
+        AttemptOutcome.QUESTION, text.sanitize_head(asked, 4 * text.CHARS) or "the agent asked, but wrote no question"
+    )
 
 
-def failure(reason: str) -> Ending:
-    """The outcome that costs the task a try."""
-    return Ending(AttemptOutcome.FAILED, text.head(reason, 4 * text.CHARS) or "no reason was given")
+def build_failed_ending(reason: str) -> Ending:
+    """Build the outcome of a failed attempt, which counts against the task's retry limit."""
+    return Ending(AttemptOutcome.FAILED, text.sanitize_head(reason, 4 * text.CHARS) or "no reason was given")
 
 
-def interruption(cause: AttemptCause, reason: str) -> Ending:
-    """The outcome of an attempt that was cut short from outside."""
-    return Ending(AttemptOutcome.INTERRUPTED, text.head(reason) or "no reason was given", cause)
+def build_interrupted_ending(cause: AttemptCause, reason: str) -> Ending:
+    """Build the outcome of an attempt that was interrupted from outside."""
+    return Ending(AttemptOutcome.INTERRUPTED, text.sanitize_head(reason) or "no reason was given", cause)
 
 
-def unavailability(why: Unavailability) -> Ending:
-    """The outcome of an attempt whose agent could not work."""
-    reason = text.head(why.message) or "the agent could not work"
+def build_unavailable_ending(why: AgentUnavailability) -> Ending:
+    """Build the outcome of an attempt whose agent could not work."""
+    reason = text.sanitize_head(why.message) or "the agent could not work"
     return Ending(AttemptOutcome.UNAVAILABLE, reason, why.cause, until_ms=max(why.until_ms or 0, 0))
 
 
-def _after_error(run: Run, *, slept: bool, is_early: bool) -> Ending | Unavailability:
+def _classify_run_error(run: FinishedAgentRun, *, slept: bool, is_early: bool) -> Ending | AgentUnavailability:
     if slept:
-        return interruption(AttemptCause.SLEEP, "the machine slept during the attempt")
-    return unexplained(run) if is_early and failed_at_once(run) else failure(_error(run))
+        return build_interrupted_ending(AttemptCause.SLEEP, "the machine slept during the attempt")
+    return (
+        derive_unavailability(run)
+        if is_early and has_failed_immediately(run)
+        else build_failed_ending(_describe_run_error(run))
+    )
 
 
-def _error(run: Run) -> str:
-    """Why a command failed, in its own words if it has any."""
-    if run.exit.stop is not Stop.EXITED:
-        return f"it {run.exit}; {_last_output(run)}"
-    return text.head(run.error or "") or text.tail(run.reply) or f"it {run.exit} and {_said_nothing(run)}"
+def _describe_run_error(run: FinishedAgentRun) -> str:
+    """Describe why a command failed, using its own error message or output if there is any."""
+    if run.exit.stop is not CommandEndCause.EXITED:
+        return f"it {run.exit}; {_describe_last_output(run)}"
+    return (
+        text.sanitize_head(run.error or "")
+        or text.sanitize_tail(run.reply)
+        or f"it {run.exit} and {_describe_missing_output(run)}"
+    )
 
 
-def _last_output(run: Run) -> str:
-    last = text.tail(run.reply, 3)
-    return f"the last output was: {last}" if last else f"it {_said_nothing(run)}"
+def _describe_last_output(run: FinishedAgentRun) -> str:
+    last = text.sanitize_tail(run.reply, 3)
+    return f"the last output was: {last}" if last else f"it {_describe_missing_output(run)}"
 
 
-def _said_nothing(run: Run) -> str:
+def _describe_missing_output(run: FinishedAgentRun) -> str:
     return "left no final message" if run.structured else "printed nothing"

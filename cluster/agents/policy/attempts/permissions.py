@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 
-from cluster.agents.policy.text import counted, listed, one_line
+from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_one_line
 from swoosh.state import BoardTask, Finding, FindingKind
 
-ALLOW_COMMANDS = "--allow-commands"
-LOCAL_GIT = tuple(
+ALLOW_COMMANDS_FLAG = "--allow-commands"
+LOCAL_GIT_COMMANDS = tuple(
     f"git {command}"
     for command in (
         *("add", "apply", "bisect", "blame", "branch", "check-ignore", "checkout", "cherry-pick", "clean", "commit"),
@@ -21,22 +21,25 @@ LOCAL_GIT = tuple(
         *("show", "stash", "status", "switch"),
     )
 )
-"""These read or change only the workspace's private repository."""
+"""These git commands read or change only the workspace's private repository."""
 
 
-class Cloud(StrEnum):
-    """A cloud through which an agent may reach its model. Its credentials are then the agent's own login."""
+class CloudProvider(StrEnum):
+    """Names a cloud through which an agent may reach its model.
+
+    The cloud's credentials then serve as the agent's own login.
+    """
 
     AWS = "AWS"
     GOOGLE = "Google Cloud"
     AZURE = "Azure"
 
 
-def is_untrusted(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
-    """Whether a stranger has written the task, or may have had an agent add it.
+def is_untrusted_task(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether an outsider has written the task, or may have caused an agent to add it.
 
-    The board records which agent has added a task, but not during which attempt. So every task counts that an agent has
-    added after an untrusted one which it has worked on or reviewed.
+    The board records which agent has added a task, but not during which attempt. So every task is untrusted that an
+    agent has added after working on or reviewing an untrusted one.
     """
     if task.outside or not (task.added_by or task.part_of):
         return task.outside
@@ -52,21 +55,28 @@ def is_untrusted(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
     return follows(task)
 
 
-def how_to_allow(untrusted: bool) -> str:
-    """What the user can do about commands that were denied, in a task that is ``untrusted`` or not."""
+def advise_on_denied_commands(untrusted: bool) -> str:
+    """Return advice on how the user can allow denied commands. It depends on whether the task is ``untrusted``."""
     if untrusted:
         return "A stranger's task and its follow-ups may run only the check. To allow more, add the task yourself."
-    return f"Allow them in the agent's own settings, or allow every command with {ALLOW_COMMANDS}."
+    return f"Allow them in the agent's own settings, or allow every command with {ALLOW_COMMANDS_FLAG}."
 
 
-def denial_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    """For the report: the commands that were denied in the ``recent`` ones of all tasks, and how to allow them."""
+def format_denial_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    """Yield warnings for the report that list the commands denied in the ``recent`` tasks, and say how to allow
+    them.
+    """
     by_trust: dict[bool, list[Finding]] = {}
     for task in recent:
         for finding in task.findings or ():
             if finding.kind == FindingKind.DENIED_COMMANDS:
-                by_trust.setdefault(is_untrusted(task, tasks), []).append(finding)
+                by_trust.setdefault(is_untrusted_task(task, tasks), []).append(finding)
     for untrusted, found in by_trust.items():
-        count = counted(sum(len(each.subjects) + each.more for each in found), "command")
-        commands = listed(list(dict.fromkeys(f"`{one_line(text)}`" for each in found for text in each.subjects)), 5)
-        yield f"Agents were denied {count} in {counted(len(found), 'task')}: {commands}. {how_to_allow(untrusted)}"
+        count = format_count_with_noun(sum(len(each.subjects) + each.more for each in found), "command")
+        commands = format_name_list(
+            list(dict.fromkeys(f"`{to_one_line(text)}`" for each in found for text in each.subjects)), 5
+        )
+        yield (
+            f"Agents were denied {count} in {format_count_with_noun(len(found), 'task')}: {commands}. "
+            f"{advise_on_denied_commands(untrusted)}"
+        )

@@ -1,6 +1,6 @@
-"""What an agent of a pool does after it has read the board. The first rule that fits decides:
+"""Decides what an agent of a pool does after it has read the board. The first matching rule applies:
 
-1. It quits if its command only fails.
+1. It quits if its command keeps failing.
 2. With ``until_done``, it finishes if only a person can help, or if the budget of the day or the run is spent.
 3. It waits while the board or the budget of the run lets nothing begin.
 4. It is idle if there is no task for it.
@@ -20,45 +20,48 @@ from itertools import islice
 from math import inf
 
 from cluster.agents.policy.attempts import supervision
-from cluster.agents.policy.attempts.availability import ONLY_FAILS, Availability, Cooldown
+from cluster.agents.policy.attempts.availability import COMMAND_KEEPS_FAILING_REASON, CommandAvailability, Cooldown
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import Workers
-from swoosh.client.tasks import QUIET, Snapshot
+from cluster.agents.policy.scheduling.routing import PresentWorkers
+from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, FullBoardSnapshot
 from swoosh.state import AttemptCause, TaskRules
 
 RETRY_SECONDS, RETRY_SECONDS_MAX = 0.05, 60.0
 """The first and the longest delay of an agent that another one has beaten to a task."""
-RETRY_CHOICES = (1, 1, 8, 32)
-"""Among how many of the best tasks an agent picks one at random, by how often in a row it was beaten."""
-DELAYED_MERGE_SECONDS = 30.0
-"""How long agents that work until all is done wait for a merge that is delayed."""
-SHORTAGE_SECONDS = 15.0
-_STEERING = (
+CANDIDATE_COUNTS_BY_LOST_CLAIMS = (1, 1, 8, 32)
+"""An agent picks at random among this many of the best tasks.
+
+The index is the number of claims that it has lost in a row.
+"""
+DELAYED_MERGE_WAIT_SECONDS = 30.0
+"""Agents that work until everything is done wait this long for a delayed merge."""
+SHORTAGE_RECHECK_SECONDS = 15.0
+_STEERING_TRANSITIONS = (
     *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED"),
     *("TASK_MESSAGED", "TASK_REQUEST_ANSWERED", "BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED"),
     *("TASK_STEERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "TASK_MERGE_MISSED"),
     "",  # steps may have been missed
 )
-_USAGE = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
+_USAGE_TRANSITIONS = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Situation:
-    """What one agent knows.
+class AgentSituation:
+    """Holds the facts from which one agent decides its next action.
 
     Attributes:
-        agents: how many have its command and role.
-        candidates: the best tasks that it could take.
-        wanted: the tasks that any agent of its process wants. At most one is read.
-        shortage: what its machine is short of.
-        no_room: why one more attempt would not fit into memory.
-        run_hold: set once the budget of the run is spent.
+        agents: It counts the agents with the same command and role.
+        candidates: They are the best tasks that this agent could take.
+        wanted: They are the tasks that any agent of its process wants. At most one is read.
+        shortage: It describes the resource that its machine is short of.
+        no_room: It says why one more attempt would not fit into memory.
+        run_hold: It is set once the budget of the run is spent.
     """
 
-    snapshot: Snapshot
-    workers: Workers
+    snapshot: FullBoardSnapshot
+    workers: PresentWorkers
     now_ms: int
-    availability: Availability
+    availability: CommandAvailability
     agents: int
     candidates: Sequence[str]
     wanted: Iterable[str]
@@ -66,31 +69,31 @@ class Situation:
     once: bool
     until_done: bool
     no_room: str | None = None
-    run_hold: supervision.Hold | None = None
+    run_hold: supervision.WorkHold | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Take:
-    """Try to get one of these tasks."""
+class TakeTask:
+    """Tells the agent to try to claim one of these tasks."""
 
     tasks: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
-class Idle:
-    """Rest until there may be a task."""
+class StayIdle:
+    """Tells the agent to stay idle until a task may be available."""
 
 
 @dataclass(frozen=True, slots=True)
-class Queue:
-    """Rest until a running attempt ends, or there is more memory. That needs no person."""
+class WaitForMemory:
+    """Tells the agent to wait until a running attempt ends or more memory is free. That needs no person."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class Wait:
-    """Begin nothing, and decide again after ``seconds`` or when the board changes."""
+class AgentWait:
+    """Tells the agent to start nothing, and to decide again after ``seconds`` or when the board changes."""
 
     cause: AttemptCause
     reason: str
@@ -98,108 +101,125 @@ class Wait:
     cooldown: Cooldown | None = None
 
     @property
-    def is_hold(self) -> bool:
-        """Whether a pause or a budget is the cause. That concerns all agents, also those that have no task."""
+    def is_pause_or_budget(self) -> bool:
+        """Return whether a pause or a budget causes the wait.
+
+        That affects all agents, including those that have no task.
+        """
         return self.cause in (AttemptCause.PAUSE, AttemptCause.BUDGET)
 
-    def continues(self, other: Wait | None) -> bool:
-        """Whether this is no news after the other wait. Its end and the figures in its reason may have changed."""
-        return other is not None and self._identity == other._identity
+    def is_same_wait_as(self, other: AgentWait | None) -> bool:
+        """Return whether this wait continues the other one. Its end and the figures in its reason may have changed."""
+        return other is not None and self._comparison_key == other._comparison_key
 
     @property
-    def _identity(self) -> tuple[AttemptCause, int | None]:
+    def _comparison_key(self) -> tuple[AttemptCause, int | None]:
         return self.cause, self.cooldown.number if self.cooldown else None
 
 
 @dataclass(frozen=True, slots=True)
-class Quit:
-    """End early."""
+class QuitEarly:
+    """Tells the agent to quit before the work is done."""
 
     cause: AttemptCause
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class Finish:
-    """End as the user has asked, unless the board changes within ``grace_seconds``. ``hold`` is why work is left."""
+class FinishWorking:
+    """Tells the agent to end as the user has asked, unless the board changes within ``grace_seconds``.
+
+    ``hold`` says why work is left.
+    """
 
     grace_seconds: float = 0.0
-    hold: supervision.Hold | None = None
+    hold: supervision.WorkHold | None = None
 
 
-def decide(now: Situation) -> Take | Idle | Queue | Wait | Quit | Finish:
-    """What the agent does next."""
-    if now.availability.only_fails(now.agents):
-        return Quit(AttemptCause.UNKNOWN, ONLY_FAILS)
-    board, hold = now.snapshot.board, now.run_hold or supervision.hold(now.snapshot, now.now_ms)
+def decide_agent_action(
+    now: AgentSituation,
+) -> TakeTask | StayIdle | WaitForMemory | AgentWait | QuitEarly | FinishWorking:
+    """Decide what the agent does next."""
+    if now.availability.is_command_broken(now.agents):
+        return QuitEarly(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)
+    board, hold = now.snapshot.board, now.run_hold or supervision.find_work_hold(now.snapshot, now.now_ms)
     if now.until_done and _is_all_done(now, hold):
-        grace = DELAYED_MERGE_SECONDS if scheduler.has_delayed_merge(board) else 0.0
-        return Finish(grace, None if scheduler.only_a_person_can_help(board, now.workers) else hold)
+        grace = DELAYED_MERGE_WAIT_SECONDS if scheduler.has_delayed_merge(board) else 0.0
+        return FinishWorking(grace, None if scheduler.only_a_person_can_help(board, now.workers) else hold)
     if not hold and not now.candidates:
-        return Idle()
-    if (wait := _why_wait(now, hold)) is None:
-        return Queue(now.no_room) if now.no_room else Take(now.candidates)
-    is_hopeless = now.until_done and wait.cooldown is not None and wait.cooldown.is_hopeless
-    return Quit(wait.cause, wait.reason) if now.once or is_hopeless else wait
+        return StayIdle()
+    if (wait := _find_reason_to_wait(now, hold)) is None:
+        return WaitForMemory(now.no_room) if now.no_room else TakeTask(now.candidates)
+    is_hopeless = now.until_done and wait.cooldown is not None and wait.cooldown.is_waiting_futile
+    return QuitEarly(wait.cause, wait.reason) if now.once or is_hopeless else wait
 
 
-def _is_all_done(now: Situation, hold: supervision.Hold | None) -> bool:
-    """Whether only a person can help, or a budget for all agents is spent and all accepted work is merged.
+def _is_all_done(now: AgentSituation, hold: supervision.WorkHold | None) -> bool:
+    """Return whether only a person can help, or a budget for all agents is spent and all accepted work is merged.
 
-    New reviewers first look at what earlier ones have left to a person, and the workers stay meanwhile, because a
-    rejection gives them work.
+    New reviewers first look at the submissions that earlier ones have left to a person. The workers stay meanwhile,
+    because a rejection gives them work.
     """
     if hold and hold.cause is AttemptCause.BUDGET:
-        return not scheduler.is_finishing(now.snapshot.board)
+        return not scheduler.has_claim_or_pending_merge(now.snapshot.board)
     return scheduler.only_a_person_can_help(now.snapshot.board, now.workers) and not any(now.wanted)
 
 
-def _why_wait(now: Situation, hold: supervision.Hold | None) -> Wait | None:
+def _find_reason_to_wait(now: AgentSituation, hold: supervision.WorkHold | None) -> AgentWait | None:
     if hold:
-        return Wait(hold.cause, hold.reason, (hold.until_ms - now.now_ms) / 1000 if hold.until_ms else inf)
+        return AgentWait(hold.cause, hold.reason, (hold.until_ms - now.now_ms) / 1000 if hold.until_ms else inf)
     if now.shortage:
-        return Wait(AttemptCause.MACHINE, now.shortage, SHORTAGE_SECONDS)
+        return AgentWait(AttemptCause.MACHINE, now.shortage, SHORTAGE_RECHECK_SECONDS)
     if (cooldown := now.availability.cooldown) and cooldown.until_ms > now.now_ms:
-        return Wait(cooldown.why.cause, cooldown.why.message, (cooldown.until_ms - now.now_ms) / 1000, cooldown)
+        return AgentWait(cooldown.why.cause, cooldown.why.message, (cooldown.until_ms - now.now_ms) / 1000, cooldown)
     return None
 
 
 # --- competing with other processes -----------------------------------------------------------------------------------
 
 
-def candidates(free: Iterable[str], beaten: int) -> list[str]:
-    """The best of the free tasks. An agent that was often ``beaten`` to a task chooses among more."""
-    return list(islice(free, RETRY_CHOICES[min(beaten, len(RETRY_CHOICES) - 1)]))
+def pick_candidate_tasks(free: Iterable[str], beaten: int) -> list[str]:
+    """Return the best of the free tasks. An agent that has lost more claims in a row (``beaten``) gets more
+    candidates.
+    """
+    return list(islice(free, CANDIDATE_COUNTS_BY_LOST_CLAIMS[min(beaten, len(CANDIDATE_COUNTS_BY_LOST_CLAIMS) - 1)]))
 
 
-def retry_seconds(beaten: int, draw: float) -> float:
-    """How long an agent waits after it was beaten so often in a row. ``draw`` is a random number below 1."""
+def compute_claim_backoff_seconds(beaten: int, draw: float) -> float:
+    """Return how long an agent waits after losing ``beaten`` claims in a row. ``draw`` is a random number below 1."""
     return draw * min(RETRY_SECONDS * (1 << min(beaten, 20)), RETRY_SECONDS_MAX)
 
 
 # --- news -------------------------------------------------------------------------------------------------------------
 
 
-def concerns_idle_agents(transition: str, offers: scheduler.Offers | None) -> bool:
-    """Whether this step can change what the board offers."""
-    return transition not in QUIET or (transition == "AGENTS_PRESENT" and bool(offers and offers.depends_on_pools))
+def concerns_idle_agents(transition: str, offers: scheduler.AvailableWork | None) -> bool:
+    """Return whether this transition can change which tasks the board offers."""
+    return transition not in PROGRESS_ONLY_TRANSITIONS or (
+        transition == "AGENTS_PRESENT" and bool(offers and offers.depends_on_pools)
+    )
 
 
 def concerns_running_agents(transition: str, rules: TaskRules) -> bool:
-    """Whether running attempts and reviews must learn of this step."""
-    return transition in _STEERING or (transition in _USAGE and bool(rules.task_budget or rules.day_budget))
+    """Return whether running attempts and reviews must be told about this transition."""
+    return transition in _STEERING_TRANSITIONS or (
+        transition in _USAGE_TRANSITIONS and bool(rules.task_budget or rules.day_budget)
+    )
 
 
-class Presence(Enum):
-    """What a pool tells the board about its agents in one role."""
+class PoolPresence(Enum):
+    """Is the status that a pool reports to the board for its agents in one role."""
 
     AVAILABLE = auto()
     PAUSED = auto()
     GONE = auto()
 
 
-def presence(running: int, cooldown: Cooldown | None, shortage: str | None, now_ms: int) -> Presence:
-    """Agents that wait in vain, such as for a login, count as gone until their command works again."""
-    if not running or (cooldown and cooldown.is_hopeless):
-        return Presence.GONE
-    return Presence.PAUSED if shortage or (cooldown and cooldown.until_ms > now_ms) else Presence.AVAILABLE
+def decide_pool_presence(running: int, cooldown: Cooldown | None, shortage: str | None, now_ms: int) -> PoolPresence:
+    """Decide the status that a pool reports.
+
+    Agents that wait in vain, such as for a login, count as gone until their command works again.
+    """
+    if not running or (cooldown and cooldown.is_waiting_futile):
+        return PoolPresence.GONE
+    return PoolPresence.PAUSED if shortage or (cooldown and cooldown.until_ms > now_ms) else PoolPresence.AVAILABLE

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.text import to_short_line
 from swoosh import budgets
-from swoosh.client.tasks import Ending, Snapshot
+from swoosh.client.tasks import Ending, FullBoardSnapshot
 from swoosh.state import (
     Attempt,
     AttemptCause,
@@ -33,48 +33,57 @@ from swoosh.state import (
     UsageTotal,
 )
 
-LAST_REPORT_SECONDS = 3.0
-"""How long a program may go on once a budget is spent. Some report their usage just before they exit, with their work
-finished."""
-SAVE_WAIT_MS = 20_000
-"""How long after a stop the next attempt waits for the stopped one to save its work."""
-UNREPORTED_PART = 10
-"""Running attempts together keep at most one part in so many of what is left of a budget to themselves."""
-FOLLOW_UPS_MAX = 10
-"""How many further runs one attempt may have, for missed messages and for corrections of a plan."""
-PAUSED = "the agents are paused"
-_ANSWERABLE = (AttemptOutcome.QUESTION, AttemptOutcome.BLOCKED, AttemptOutcome.FAILED)
+BUDGET_STOP_GRACE_SECONDS = 3.0
+"""A program may run this much longer after a budget is spent.
+
+Some programs report their usage just before they exit, with their work finished.
+"""
+STOPPED_WORK_SAVE_WAIT_MS = 20_000
+"""After a stop, the next attempt waits up to this long for the stopped attempt to save its work."""
+UNREPORTED_USAGE_DIVISOR = 10
+"""The unreported usage of all running attempts together is at most the remaining budget divided by this number."""
+FOLLOW_UP_RUNS_MAX = 10
+"""One attempt may have this many further runs, for missed messages and for corrections of a plan."""
+AGENTS_PAUSED_REASON = "the agents are paused"
+_ANSWERABLE_OUTCOMES = (AttemptOutcome.QUESTION, AttemptOutcome.BLOCKED, AttemptOutcome.FAILED)
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
-    """Why no attempt and no review may begin, and what a person can do. It ends by itself at ``until_ms``, if ever."""
+class WorkHold:
+    """Says why no attempt or review may begin, and what a person can do.
+
+    If ``until_ms`` is set, the hold ends by itself at that time.
+    """
 
     cause: AttemptCause
     reason: str
     until_ms: int | None = None
 
 
-def hold(snapshot: Snapshot, now_ms: int) -> Hold | None:
-    """Why nothing may begin now. None if agents may work."""
+def find_work_hold(snapshot: FullBoardSnapshot, now_ms: int) -> WorkHold | None:
+    """Return the reason why no work may begin now, or None if agents may work."""
     rules = snapshot.board.rules
-    if spent := budgets.day_spent(rules, snapshot.usage, now_ms):
+    if spent := budgets.describe_spent_day_budget(rules, snapshot.usage, now_ms):
         reason = f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`"
-        return Hold(AttemptCause.BUDGET, reason, budgets.next_day_ms(now_ms))
-    return Hold(AttemptCause.PAUSE, f"{PAUSED}; `swoosh resume` lets them go on") if rules.paused else None
+        return WorkHold(AttemptCause.BUDGET, reason, budgets.next_day_start_ms(now_ms))
+    return (
+        WorkHold(AttemptCause.PAUSE, f"{AGENTS_PAUSED_REASON}; `swoosh resume` lets them go on")
+        if rules.paused
+        else None
+    )
 
 
 # --- running attempts and reviews -------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
-    """A running attempt at a task, or a review of the submission that attempt ``number`` has made.
+class RunningAttempt:
+    """Describes a running attempt at a task, or a running review of the submission of attempt ``number``.
 
     Attributes:
-        usage: all that it has used, reported or not.
-        messages: the number of the last message that its agent has had.
-        request: the board's number for the request whose answer it waits for.
+        usage: It is the total usage so far, whether reported or not.
+        messages: It is the number of the last message that the agent has received.
+        request: It is the board's number of the request that awaits an answer.
     """
 
     task: str
@@ -85,16 +94,22 @@ class Running:
 
 
 @dataclass(frozen=True, slots=True)
-class Lost:
-    """The attempt no longer has its claim. ``is_stopped``: a person has ended it, and not its lease."""
+class AttemptClaimLost:
+    """The attempt no longer has its claim.
+
+    ``is_stopped`` is true if a person ended the claim, and false if its lease did.
+    """
 
     reason: str
     is_stopped: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
-    """Stop the program, unless it ends by itself within ``grace_seconds``, and start no other. That costs no try."""
+class StopRunOrder:
+    """Tells an attempt to stop its program, unless that ends by itself within ``grace_seconds``, and to start no other.
+
+    This does not count as a failed attempt.
+    """
 
     cause: AttemptCause
     reason: str
@@ -102,136 +117,157 @@ class Stop:
 
     @property
     def ending(self) -> Ending:
-        """The outcome of the attempt."""
+        """The attempt ends with this outcome, which marks it as interrupted."""
         return Ending(AttemptOutcome.INTERRUPTED, self.reason, self.cause)
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """Pass on a person's answer to the agent's request."""
+class ForwardAnswer:
+    """Tells an attempt to pass a person's answer on to its agent."""
 
     answer: str
 
 
 @dataclass(frozen=True, slots=True)
-class Tell:
-    """Pass on these messages."""
+class ForwardMessages:
+    """Tells an attempt to pass these messages on to its agent."""
 
     messages: tuple[TaskMessage, ...]
 
 
-def for_attempt(snapshot: Snapshot, running: Running, now_ms: int) -> Lost | Stop | Answer | Tell | None:
-    """The most urgent thing that an attempt must do; None if it just goes on. ``snapshot`` is newer than its claim."""
+def decide_attempt_action(
+    snapshot: FullBoardSnapshot, running: RunningAttempt, now_ms: int
+) -> AttemptClaimLost | StopRunOrder | ForwardAnswer | ForwardMessages | None:
+    """Return the most urgent action for a running attempt, or None if it just continues.
+
+    ``snapshot`` must be newer than its claim.
+    """
     task = snapshot.board.tasks[running.task]
-    if lost := why_lost(task, running.number):
+    if lost := detect_lost_claim(task, running.number):
         return lost
-    if stop := _why_stop(snapshot, task, budgets.growth(task.so_far or Usage(), running.usage), now_ms):
+    if stop := _find_stop_reason(snapshot, task, budgets.growth(task.so_far or Usage(), running.usage), now_ms):
         return stop
     if task.request and task.request.number == running.request and task.request.answer is not None:
-        return Answer(task.request.answer)
-    messages = unread(task, running.messages)
-    return Tell(messages) if messages else None
+        return ForwardAnswer(task.request.answer)
+    messages = list_unread_messages(task, running.messages)
+    return ForwardMessages(messages) if messages else None
 
 
-def for_review(snapshot: Snapshot, running: Running, reviewer: str, now_ms: int) -> Stop | None:
-    """Why the review by the principal ``reviewer`` must stop. One whose command has signed its verdict may finish."""
+def decide_review_stop(
+    snapshot: FullBoardSnapshot, running: RunningAttempt, reviewer: str, now_ms: int
+) -> StopRunOrder | None:
+    """Return why the review by the principal ``reviewer`` must stop, or None.
+
+    A review whose command has signed its verdict may finish.
+    """
     board, task = snapshot.board, snapshot.board.tasks[running.task]
     is_approved = board.council is not None and board.council.is_approved(task, board.rules)
     if (is_approved or (task.state, task.claims) != (TaskState.DONE, running.number)) and reviewer not in task.verdicts:
         why = "the task was dropped" if task.state == TaskState.DROPPED else "somebody else decided first"
-        return Stop(AttemptCause.STOPPED, why)
-    return _why_stop(snapshot, task, running.usage, now_ms)
+        return StopRunOrder(AttemptCause.STOPPED, why)
+    return _find_stop_reason(snapshot, task, running.usage, now_ms)
 
 
-def why_lost(task: BoardTask, number: int) -> Lost | None:
-    """Why attempt ``number`` no longer has its task. None if it has."""
+def detect_lost_claim(task: BoardTask, number: int) -> AttemptClaimLost | None:
+    """Return why attempt ``number`` has lost its claim, or None if it still holds it."""
     if (task.state, task.claims) == (TaskState.CLAIMED, number):
         return None
-    ended = next((each for each in _work(task) if each.number == number), None)
+    ended = next((each for each in _list_work_attempts(task) if each.number == number), None)
     if ended is None or ended.cause != AttemptCause.STOPPED:
-        return Lost("its claim has ended", is_stopped=False)
+        return AttemptClaimLost("its claim has ended", is_stopped=False)
     verb = {"DROPPED": "dropped", "MERGED": "merged"}.get(task.state, "stopped")
-    return Lost(f"a person has {verb} it: {short_line(ended.reason)}", is_stopped=True)
+    return AttemptClaimLost(f"a person has {verb} it: {to_short_line(ended.reason)}", is_stopped=True)
 
 
-def _why_stop(snapshot: Snapshot, task: BoardTask, unreported: Usage, now_ms: int) -> Stop | None:
+def _find_stop_reason(
+    snapshot: FullBoardSnapshot, task: BoardTask, unreported: Usage, now_ms: int
+) -> StopRunOrder | None:
     rules, more = snapshot.board.rules, UsageTotal(unreported)
     if rules.paused and rules.paused.now:
-        return Stop(AttemptCause.PAUSE, PAUSED)
+        return StopRunOrder(AttemptCause.PAUSE, AGENTS_PAUSED_REASON)
     spent = None
     if rules.task_budget:
         spent = budgets.task_spent(rules, replace(task, used=budgets.summed([task.used or UsageTotal(), more])))
     if rules.day_budget and not spent:
-        spent = budgets.day_spent(rules, budgets.with_use(snapshot.usage, more, now_ms), now_ms)
-    return Stop(AttemptCause.BUDGET, spent, LAST_REPORT_SECONDS) if spent else None
+        spent = budgets.describe_spent_day_budget(rules, budgets.with_use(snapshot.usage, more, now_ms), now_ms)
+    return StopRunOrder(AttemptCause.BUDGET, spent, BUDGET_STOP_GRACE_SECONDS) if spent else None
 
 
-def is_usage_due(snapshot: Snapshot, name: str, unreported: Usage, now_ms: int) -> bool:
-    """Whether an attempt at the task ``name`` should report this usage now, and not with its next regular heartbeat.
+def is_usage_report_due(snapshot: FullBoardSnapshot, name: str, unreported: Usage, now_ms: int) -> bool:
+    """Return whether an attempt at the task ``name`` should report its usage now, before its next regular heartbeat.
 
-    The less is left of a budget, the sooner that is. So no budget runs out on usage that agents keep to themselves.
+    The less budget is left, the sooner a report is due. So no budget runs out because of unreported usage.
     """
     board = snapshot.board
     task_budget, day_budget = board.rules.task_budget, board.rules.day_budget
-    if task_budget and _matters(task_budget, budgets.counted(board.tasks[name]), unreported, 1):
+    if task_budget and _is_unreported_usage_significant(
+        task_budget, budgets.get_usage_against_budget(board.tasks[name]), unreported, 1
+    ):
         return True
     if not day_budget:
         return False
-    today = budgets.used_on(snapshot.usage, now_ms).usage
-    return _matters(day_budget, today, unreported, board.count_in(TaskState.CLAIMED))
+    today = budgets.get_day_usage(snapshot.usage, now_ms).usage
+    return _is_unreported_usage_significant(day_budget, today, unreported, board.count_in_states(TaskState.CLAIMED))
 
 
-def _matters(budget: Budget, used: Usage, unreported: Usage, attempts: int) -> bool:
+def _is_unreported_usage_significant(budget: Budget, used: Usage, unreported: Usage, attempts: int) -> bool:
     figures = (
         (budget.tokens, used.tokens, unreported.tokens),
         (budget.cost_micros, used.cost_micros, unreported.cost_micros),
     )
     return any(
-        limit and more and more * attempts * UNREPORTED_PART >= limit - (known or 0) for limit, known, more in figures
+        limit and more and more * attempts * UNREPORTED_USAGE_DIVISOR >= limit - (known or 0)
+        for limit, known, more in figures
     )
 
 
 # --- messages ---------------------------------------------------------------------------------------------------------
 
 
-def unread(task: BoardTask, read: int) -> tuple[TaskMessage, ...]:
-    """The messages after the one with the number ``read``."""
+def list_unread_messages(task: BoardTask, read: int) -> tuple[TaskMessage, ...]:
+    """Return the task's messages whose number is higher than ``read``."""
     return tuple(each for each in task.messages or () if each.number > read)
 
 
-def may_be_answered(ending: Ending) -> bool:
-    """Whether a message that the agent has missed may change this outcome, so that a follow-up run is worth its cost.
+def can_message_change_outcome(ending: Ending) -> bool:
+    """Return whether a message that the agent has missed may change this outcome, so that a follow-up run is worth its
+    cost.
 
-    It may answer a question, or help with what failed. It cannot lift a limit: then it waits for the next attempt.
+    A message may answer a question or help with a failure. It cannot lift a limit; in that case it waits for the next
+    attempt.
     """
-    return ending.outcome in _ANSWERABLE
+    return ending.outcome in _ANSWERABLE_OUTCOMES
 
 
-def why_no_follow_up(runs: int) -> Stop | None:
-    """Why an attempt that has had so many runs gets no further one. The next attempt begins with all messages."""
-    if runs <= FOLLOW_UPS_MAX:
+def check_follow_up_limit(runs: int) -> StopRunOrder | None:
+    """Return a stop order if an attempt has had too many runs for another one, or else None.
+
+    The next attempt begins with all messages.
+    """
+    if runs <= FOLLOW_UP_RUNS_MAX:
         return None
-    return Stop(AttemptCause.STOPPED, f"new messages kept coming, and it was not finished after {runs} runs")
+    return StopRunOrder(AttemptCause.STOPPED, f"new messages kept coming, and it was not finished after {runs} runs")
 
 
 # --- after a stop -----------------------------------------------------------------------------------------------------
 
 
-def awaits_stopped_work(task: BoardTask, principal: str, now_ms: int) -> bool:
-    """Whether the agent ``principal`` should wait with its workspace, since the agent before it is still saving.
+def must_wait_for_stopped_work(task: BoardTask, principal: str, now_ms: int) -> bool:
+    """Return whether the agent ``principal`` should delay opening its workspace, because the previous agent is still
+    saving.
 
-    A stop ends a claim at once. The stopped agent then puts its work on a branch, and last completes its record
-    with the base commit.
+    A stop ends a claim at once. The stopped agent then puts its work on a branch, and finally adds the base commit to
+    its record.
     """
     return any(
         last.cause == AttemptCause.STOPPED
         and not last.base
         and last.owner != principal
         and task.is_written_by(last.owner)
-        and now_ms < last.ended_ms + SAVE_WAIT_MS
-        for last in _work(task)[-1:]
+        and now_ms < last.ended_ms + STOPPED_WORK_SAVE_WAIT_MS
+        for last in _list_work_attempts(task)[-1:]
     )
 
 
-def _work(task: BoardTask) -> list[Attempt]:
+def _list_work_attempts(task: BoardTask) -> list[Attempt]:
     return [each for each in task.attempts or () if each.role == AttemptRole.WORK]

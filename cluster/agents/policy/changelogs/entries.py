@@ -11,58 +11,62 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from cluster.agents.policy.changelogs.lines import TEXT, ChangelogConflict, Line, merge_versions
+from cluster.agents.policy.changelogs.lines import TEXT, ChangelogConflict, ChangelogLine, merge_changelog_versions
 
-_Key = tuple[tuple[Line, ...], int]
-"""The lines of a heading or an entry, and how many of its earlier siblings have the same."""
+_NodeKey = tuple[tuple[ChangelogLine, ...], int]
+"""A key consists of the lines of a heading or an entry, and the number of earlier siblings with the same lines."""
 
 
-class _Node(NamedTuple):
-    """A heading with all that is below it, or an entry."""
+class _ChangelogNode(NamedTuple):
+    """Represents either a heading with everything below it, or a single entry."""
 
-    lines: tuple[Line, ...]
-    children: dict[_Key, _Node]
+    lines: tuple[ChangelogLine, ...]
+    children: dict[_NodeKey, _ChangelogNode]
 
     @property
     def is_heading(self) -> bool:
         return self.lines[0].level != TEXT
 
     @property
-    def kind(self) -> tuple[int, bool]:
+    def level_and_bullet(self) -> tuple[int, bool]:
         return self.lines[0].level, self.lines[0].is_bullet
 
 
-_Nodes = dict[_Key, _Node]
+_NodesByKey = dict[_NodeKey, _ChangelogNode]
 
 
-def apply_entries(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """``ours`` with the entries that ``theirs`` has added to ``base``, and without those that it has removed.
+def apply_changelog_entries(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
+    """Return ``ours`` with the entries that ``theirs`` has added to ``base``, and without those that it has removed.
 
-    Returns None if the file is binary, or if ``theirs`` reorders entries, or edits or removes one that ``ours`` lacks.
+    Return None if the file is binary, or if ``theirs`` reorders entries, or edits or removes one that ``ours`` lacks.
     """
-    return merge_versions(_apply_to_lines, base, ours, theirs)
+    return merge_changelog_versions(_apply_change_to_lines, base, ours, theirs)
 
 
-def _apply_to_lines(base: list[Line], ours: list[Line], theirs: list[Line]) -> list[Line]:
-    return [*_lines(_apply(*(_tree(each[:-1]) for each in (base, ours, theirs)))), ours[-1]]
+def _apply_change_to_lines(
+    base: list[ChangelogLine], ours: list[ChangelogLine], theirs: list[ChangelogLine]
+) -> list[ChangelogLine]:
+    return [*_flatten_tree(_apply_change_to_tree(*(_build_tree(each[:-1]) for each in (base, ours, theirs)))), ours[-1]]
 
 
-def _tree(lines: Sequence[Line]) -> _Nodes:
-    parts: list[list[Line]] = []
+def _build_tree(lines: Sequence[ChangelogLine]) -> _NodesByKey:
+    parts: list[list[ChangelogLine]] = []
     for line in lines:
-        if parts and _belongs_to(parts[-1][0], line):
+        if parts and _is_nested_under(parts[-1][0], line):
             parts[-1].append(line)
         else:
             parts.append([line])
-    nodes, seen = _Nodes(), Counter[tuple[Line, ...]]()
+    nodes, seen = _NodesByKey(), Counter[tuple[ChangelogLine, ...]]()
     for first, *rest in parts:
-        node = _Node((first, *rest), {}) if first.level == TEXT else _Node((first,), _tree(rest))
+        node = (
+            _ChangelogNode((first, *rest), {}) if first.level == TEXT else _ChangelogNode((first,), _build_tree(rest))
+        )
         nodes[node.lines, seen[node.lines]] = node
         seen[node.lines] += 1
     return nodes
 
 
-def _belongs_to(first: Line, line: Line) -> bool:
+def _is_nested_under(first: ChangelogLine, line: ChangelogLine) -> bool:
     if first.level != TEXT or line.level != TEXT:
         return line.level > first.level
     if line.is_bullet:
@@ -70,33 +74,39 @@ def _belongs_to(first: Line, line: Line) -> bool:
     return line.indent > first.indent or (first.is_bullet and not line.gap)
 
 
-def _lines(nodes: _Nodes) -> Iterator[Line]:
+def _flatten_tree(nodes: _NodesByKey) -> Iterator[ChangelogLine]:
     for node in nodes.values():
         yield from node.lines
-        yield from _lines(node.children)
+        yield from _flatten_tree(node.children)
 
 
-def _apply(base: _Nodes, ours: _Nodes, theirs: _Nodes) -> _Nodes:
+def _apply_change_to_tree(base: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
     if [key for key in base if key in theirs] != [key for key in theirs if key in base]:
         raise ChangelogConflict
     if any(key not in theirs and key not in ours for key in base):
         raise ChangelogConflict
-    if len({key in ours for key, node in theirs.items() if key not in base and node.kind == (TEXT, False)}) > 1:
+    if (
+        len({key in ours for key, node in theirs.items() if key not in base and node.level_and_bullet == (TEXT, False)})
+        > 1
+    ):
         raise ChangelogConflict  # two paragraphs have a line in common
-    kept = _Nodes()
+    kept = _NodesByKey()
     for key, node in (theirs | ours).items():
-        children = _apply(*(side[key].children if key in side else {} for side in (base, ours, theirs)))
+        children = _apply_change_to_tree(*(side[key].children if key in side else {} for side in (base, ours, theirs)))
         if children or key not in base or (key in ours and key in theirs):
             kept[key] = node._replace(children=children)
     order = [key for key in ours if key in kept]
     for key in theirs:
         if key in kept and key not in ours:
-            order.insert(_position(key, order, ours, theirs), key)
-    return _spaced({key: kept[key] for key in order}, ours, theirs)
+            order.insert(_find_insert_position(key, order, ours, theirs), key)
+    return _adjust_blank_lines({key: kept[key] for key in order}, ours, theirs)
 
 
-def _position(key: _Key, order: list[_Key], ours: _Nodes, theirs: _Nodes) -> int:
-    """An entry goes after ours, as in a merge. A section goes before ours, which may be that of a newer release."""
+def _find_insert_position(key: _NodeKey, order: list[_NodeKey], ours: _NodesByKey, theirs: _NodesByKey) -> int:
+    """Return the index at which to insert one of their nodes.
+
+    An entry goes after ours, as in a merge. A section goes before ours, which may belong to a newer release.
+    """
     keys, places = list(theirs), {each: index for index, each in enumerate(order)}
     at, entries = keys.index(key), sum(not (ours.get(each) or theirs[each]).is_heading for each in order)
     if theirs[key].is_heading:
@@ -104,24 +114,26 @@ def _position(key: _Key, order: list[_Key], ours: _Nodes, theirs: _Nodes) -> int
     return min([entries, *(places[each] for each in keys[at:] if each in places)])
 
 
-def _spaced(nodes: _Nodes, ours: _Nodes, theirs: _Nodes) -> _Nodes:
-    """A node that now follows another kind of node gets the blank lines that are usual there."""
+def _adjust_blank_lines(nodes: _NodesByKey, ours: _NodesByKey, theirs: _NodesByKey) -> _NodesByKey:
+    """Give each node that now follows a different kind of node the blank lines that are usual between those kinds."""
     usual: dict[object, bytes] = {}
-    followed: dict[_Key, object] = {}
+    followed: dict[_NodeKey, object] = {}
     for side in (theirs, ours):
-        for above, key, node in _with_kind_above(side):
-            usual[above, node.kind], followed[key] = node.lines[0].gap, above
+        for above, key, node in _pair_with_previous_kind(side):
+            usual[above, node.level_and_bullet], followed[key] = node.lines[0].gap, above
     spaced = dict(nodes)
-    for above, key, node in _with_kind_above(nodes):
+    for above, key, node in _pair_with_previous_kind(nodes):
         if above != followed[key]:
             first, *rest = node.lines
-            gap = usual.get((above, node.kind), b"" if first.is_bullet and above == node.kind else first.gap)
+            gap = usual.get(
+                (above, node.level_and_bullet), b"" if first.is_bullet and above == node.level_and_bullet else first.gap
+            )
             spaced[key] = node._replace(lines=(replace(first, gap=gap), *rest))
     return spaced
 
 
-def _with_kind_above(nodes: _Nodes) -> Iterator[tuple[tuple[int, bool] | None, _Key, _Node]]:
+def _pair_with_previous_kind(nodes: _NodesByKey) -> Iterator[tuple[tuple[int, bool] | None, _NodeKey, _ChangelogNode]]:
     above = None
     for key, node in nodes.items():
         yield above, key, node
-        above = node.kind
+        above = node.level_and_bullet

@@ -15,45 +15,54 @@ from difflib import SequenceMatcher
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from cluster.agents.policy.changelogs.lines import TEXT, ChangelogConflict, Line, changed_one, merge_versions
+from cluster.agents.policy.changelogs.lines import (
+    TEXT,
+    ChangelogConflict,
+    ChangelogLine,
+    merge_changelog_versions,
+    pick_changed_value,
+)
 
-_NAME = re.compile(
+_CHANGELOG_FILE_NAME_PATTERN = re.compile(
     r"(?:change[-_]?log|changes|history|news|release[-_ ]?notes|releases|whats[-_]?new)"
     r"(?:\.(?:md|markdown|rst|txt|adoc|asciidoc))?",
     re.IGNORECASE,
 )
 _COMPARED_LINES_MAX = 20_000
-"""How far apart the first and the last change of one side may be. Comparing takes quadratic time at worst."""
+"""The first and the last change of one side may be at most this many lines apart, because comparing can take
+quadratic time.
+"""
 
 
-class _Change(NamedTuple):
-    """One side has replaced the lines from ``start`` up to ``stop`` of the common version by ``lines``."""
+class _LineReplacement(NamedTuple):
+    """Says that one side has replaced the base lines from ``start`` up to ``stop`` with ``lines``."""
 
     start: int
     stop: int
-    lines: list[Line]
+    lines: list[ChangelogLine]
 
 
 def is_changelog(path: str) -> bool:
-    """Whether a file's name is that of a changelog."""
-    return bool(_NAME.fullmatch(path.rpartition("/")[2]))
+    """Return whether the file name is that of a changelog."""
+    return bool(_CHANGELOG_FILE_NAME_PATTERN.fullmatch(path.rpartition("/")[2]))
 
 
 def merge_changelog(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """The file with the changes of both sides, our entries first. ``base`` is empty if both have created it.
+    """Merge the changes of both sides, with our entries first. ``base`` is empty if both sides have created the file.
 
-    Returns None if it is binary, or if one side has edited or deleted a line where the other has changed something.
+    Return None if the file is binary, or if one side has edited or deleted a line where the other has changed
+    something.
     """
-    return merge_versions(_merge, base, ours, theirs)
+    return merge_changelog_versions(_merge_lines, base, ours, theirs)
 
 
 # --- comparing --------------------------------------------------------------------------------------------------------
 
 
-def _changes(base: list[Line], side: list[Line]) -> list[_Change]:
-    """What a side has changed, from top to bottom."""
-    head = _common_length(base[:-1], side[:-1])
-    tail = _common_length(base[head:][::-1], side[head:][::-1])
+def _diff_against_base(base: list[ChangelogLine], side: list[ChangelogLine]) -> list[_LineReplacement]:
+    """List the changes that one side has made to the base, from top to bottom."""
+    head = _count_common_prefix_lines(base[:-1], side[:-1])
+    tail = _count_common_prefix_lines(base[head:][::-1], side[head:][::-1])
     old, new = base[head:-tail], side[head:-tail]
     if len(old) > _COMPARED_LINES_MAX:
         raise ChangelogConflict
@@ -62,21 +71,24 @@ def _changes(base: list[Line], side: list[Line]) -> list[_Change]:
     if any(start < stop for start, stop, _, _ in found) and all(line in remaining for line in old):
         raise ChangelogConflict  # lines were only added, but so many repeat that some seem to have moved
     spans = [[head + index for index in each] for each in found]
-    changes = list[_Change]()
+    changes = list[_LineReplacement]()
     for index, (start, stop, first, last) in enumerate(spans):
         above = changes[-1].stop + 1 if changes else 0
         below = spans[index + 1][0] - 1 if index + 1 < len(spans) else len(base) - 1
-        shift = _best_shift(side, first, last, above - start, below - start) if start == stop else 0
-        changes.append(_Change(start + shift, stop + shift, side[first + shift : last + shift]))
+        shift = _choose_insertion_shift(side, first, last, above - start, below - start) if start == stop else 0
+        changes.append(_LineReplacement(start + shift, stop + shift, side[first + shift : last + shift]))
     return changes
 
 
-def _common_length(one: Sequence[Line], other: Sequence[Line]) -> int:
+def _count_common_prefix_lines(one: Sequence[ChangelogLine], other: Sequence[ChangelogLine]) -> int:
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
-def _best_shift(side: list[Line], first: int, last: int, least: int, most: int) -> int:
-    """Where lines repeat, the added ones could be others nearby. Choose those that begin most like an entry."""
+def _choose_insertion_shift(side: list[ChangelogLine], first: int, last: int, least: int, most: int) -> int:
+    """Return the offset by which to shift an insertion whose position is ambiguous because lines repeat.
+
+    Prefer the position whose first line looks most like the start of an entry.
+    """
     up = takewhile(lambda shift: side[first + shift] == side[last + shift], range(-1, least - 1, -1))
     down = takewhile(lambda shift: side[first + shift - 1] == side[last + shift - 1], range(1, most + 1))
 
@@ -87,8 +99,10 @@ def _best_shift(side: list[Line], first: int, last: int, least: int, most: int) 
     return min([0, *up, *down], key=rank)
 
 
-def _unchanged(base: list[Line], side: list[Line], changes: Sequence[_Change]) -> dict[int, Line]:
-    """A side's copy of each line of the common version that it still has, by the number of that line."""
+def _map_unchanged_lines(
+    base: list[ChangelogLine], side: list[ChangelogLine], changes: Sequence[_LineReplacement]
+) -> dict[int, ChangelogLine]:
+    """Map the number of each base line that this side has kept to the side's copy of that line."""
     gone = {number for each in changes for number in range(each.start, each.stop)}
     added = {line.number for each in changes for line in each.lines}
     numbers = (number for number in range(len(base)) if number not in gone)
@@ -101,57 +115,67 @@ def _unchanged(base: list[Line], side: list[Line], changes: Sequence[_Change]) -
 # --- merging ----------------------------------------------------------------------------------------------------------
 
 
-def _merge(base: list[Line], ours: list[Line], theirs: list[Line]) -> list[Line]:
+def _merge_lines(
+    base: list[ChangelogLine], ours: list[ChangelogLine], theirs: list[ChangelogLine]
+) -> list[ChangelogLine]:
     if len(base) == 1 and ours[0] == theirs[0] and ours[0].text and ours[0].level == TEXT and not ours[0].is_bullet:
         base = [ours[0], replace(base[0], number=1)]  # both have created the file, with the same title
-    our_changes, their_changes = _changes(base, ours), _changes(base, theirs)
+    our_changes, their_changes = _diff_against_base(base, ours), _diff_against_base(base, theirs)
     for one in our_changes:
         for other in their_changes:
             is_near = one.start <= other.stop and other.start <= one.stop
             if is_near and one != other and (one.start, other.start) != (one.stop, other.stop):
                 raise ChangelogConflict
-    our_kept, their_kept = _unchanged(base, ours, our_changes), _unchanged(base, theirs, their_changes)
+    our_kept, their_kept = (
+        _map_unchanged_lines(base, ours, our_changes),
+        _map_unchanged_lines(base, theirs, their_changes),
+    )
     our_new, their_new = ({each.start: each.lines for each in some} for some in (our_changes, their_changes))
     is_spaced = any(_has_spaced_list(side) for side in (ours, theirs))
-    merged = list[Line]()
+    merged = list[ChangelogLine]()
     for number, line in enumerate(base):
         one_side, other_side = our_new.get(number, []), their_new.get(number, [])
         added = one_side or other_side
         if one_side and other_side and one_side != other_side:
-            added = _combine(one_side, other_side)
-            _check_next_line(line, added, one_side, other_side)
+            added = _combine_insertions(one_side, other_side)
+            _check_headings_preserved(line, added, one_side, other_side)
         is_theirs = bool(added and other_side) and added[-1] is other_side[-1]
-        merged += _with_gaps(added, theirs, is_spaced) if one_side and other_side else added
+        merged += _adjust_blank_lines(added, theirs, is_spaced) if one_side and other_side else added
         if number in our_kept and number in their_kept:
             our, their = our_kept[number], their_kept[number]
-            gap = their.gap if is_theirs else our.gap if added else changed_one(line.gap, our.gap, their.gap)
+            gap = their.gap if is_theirs else our.gap if added else pick_changed_value(line.gap, our.gap, their.gap)
             merged.append(replace(line, gap=gap, end=our.end or their.end))
     return merged
 
 
-def _combine(ours: list[Line], theirs: list[Line]) -> list[Line]:
-    """Lines that both sides have added in the same place, each below the heading that it has on its side."""
+def _combine_insertions(ours: list[ChangelogLine], theirs: list[ChangelogLine]) -> list[ChangelogLine]:
+    """Combine the lines that both sides have added in the same place, keeping each line below its own heading."""
     level = min((line.level for line in (*ours, *theirs)), default=TEXT)
     if level == TEXT:
         return _combine_entries(ours, theirs)
     (our_top, *our_sections), (their_top, *their_sections) = (
-        _split(side, [line.level == level for line in side]) for side in (ours, theirs)
+        _split_at_starts(side, [line.level == level for line in side]) for side in (ours, theirs)
     )
-    combined, our_headings = _combine(our_top, their_top), [section[0].text.rstrip() for section in our_sections]
-    only_theirs = list[Line]()
+    combined, our_headings = (
+        _combine_insertions(our_top, their_top),
+        [section[0].text.rstrip() for section in our_sections],
+    )
+    only_theirs = list[ChangelogLine]()
     for heading, *body in their_sections:
         if heading.text.rstrip() not in our_headings:
             only_theirs += [heading, *body]
             continue
         index = our_headings.index(heading.text.rstrip())
         our_heading, *our_body = our_sections[index]
-        our_sections[index] = [*only_theirs, our_heading, *_combine(our_body, body)]
+        our_sections[index] = [*only_theirs, our_heading, *_combine_insertions(our_body, body)]
         our_headings[index], only_theirs = b"", []
     return [*combined, *(line for section in our_sections for line in section), *only_theirs]
 
 
-def _combine_entries(ours: list[Line], theirs: list[Line]) -> list[Line]:
-    """Both sides' entries below one heading. An introduction or an item of a list that both have appears once."""
+def _combine_entries(ours: list[ChangelogLine], theirs: list[ChangelogLine]) -> list[ChangelogLine]:
+    """Combine both sides' entries below one heading. An introduction or a list item that both have appears only
+    once.
+    """
     if ours == theirs or not ours or not theirs:
         return ours or theirs
     margin = min(line.indent for line in (*ours, *theirs))
@@ -159,7 +183,7 @@ def _combine_entries(ours: list[Line], theirs: list[Line]) -> list[Line]:
     if our_more or their_more:  # these lines continue the entry above
         rest = _combine_entries(ours[len(our_more) :], theirs[len(their_more) :])
         return [*_combine_entries(our_more, their_more), *rest]
-    (our_text, *our_items), (their_text, *their_items) = _items(ours), _items(theirs)
+    (our_text, *our_items), (their_text, *their_items) = _split_list_items(ours), _split_list_items(theirs)
     if our_text != their_text:
         return [*ours, *theirs]
     for item in our_items:
@@ -168,29 +192,34 @@ def _combine_entries(ours: list[Line], theirs: list[Line]) -> list[Line]:
     return [*ours, *(line for item in their_items for line in item)]
 
 
-def _items(lines: list[Line]) -> list[list[Line]]:
-    """The text before a list, and then each of its items. If something follows the list, all counts as text."""
+def _split_list_items(lines: list[ChangelogLine]) -> list[list[ChangelogLine]]:
+    """Split the lines into the text before a list, followed by each list item.
+
+    If anything follows the list, treat all lines as text.
+    """
     listed = lines[next((index for index, line in enumerate(lines) if line.is_bullet), len(lines)) :]
     margin = listed[0].indent if listed else 0
     if any(line.indent < margin or (line.indent == margin and not line.is_bullet) for line in listed):
         return [lines]
-    return _split(lines, [line.is_bullet and line.indent == margin for line in lines])
+    return _split_at_starts(lines, [line.is_bullet and line.indent == margin for line in lines])
 
 
-def _split(lines: list[Line], begins: Sequence[bool]) -> list[list[Line]]:
-    """The lines before the first one that begins a part, and then each part."""
+def _split_at_starts(lines: list[ChangelogLine], begins: Sequence[bool]) -> list[list[ChangelogLine]]:
+    """Split the lines wherever ``begins`` is true. The first part holds the lines before the first such line."""
     starts = [0, *(index for index, does in enumerate(begins) if does), len(lines)]
     return [lines[start:stop] for start, stop in pairwise(starts)]
 
 
-def _check_next_line(line: Line, added: list[Line], *sides: list[Line]) -> None:
-    """A side may have put a heading above old entries, as for a release. They must end up below that heading."""
+def _check_headings_preserved(line: ChangelogLine, added: list[ChangelogLine], *sides: list[ChangelogLine]) -> None:
+    """Raise ``ChangelogConflict`` if old entries would not end up below a heading that one side has put above them,
+    such as for a release.
+    """
     for side in sides:
-        if (headings := _headings_above(line, side)) and headings != _headings_above(line, added):
+        if (headings := _find_enclosing_headings(line, side)) and headings != _find_enclosing_headings(line, added):
             raise ChangelogConflict
 
 
-def _headings_above(line: Line, before: list[Line]) -> list[Line]:
+def _find_enclosing_headings(line: ChangelogLine, before: list[ChangelogLine]) -> list[ChangelogLine]:
     found = [line]
     for each in reversed(before):
         if each.level < found[-1].level:
@@ -198,25 +227,29 @@ def _headings_above(line: Line, before: list[Line]) -> list[Line]:
     return found[1:]
 
 
-def _has_spaced_list(lines: list[Line]) -> bool:
-    """Whether the first two items that follow each other have a blank line between them."""
+def _has_spaced_list(lines: list[ChangelogLine]) -> bool:
+    """Return whether the first two consecutive list items have a blank line between them."""
     pairs = (pair for pair in pairwise(lines) if pair[1].is_bullet and pair[0].level == TEXT)
     return next((bool(line.gap) for above, line in pairs if above.is_bullet or above.indent > line.indent), False)
 
 
-def _with_gaps(added: list[Line], theirs: list[Line], is_spaced: bool) -> Iterator[Line]:
-    """The added lines, with fitting blank lines where theirs follow ours."""
+def _adjust_blank_lines(
+    added: list[ChangelogLine], theirs: list[ChangelogLine], is_spaced: bool
+) -> Iterator[ChangelogLine]:
+    """Yield the added lines, with suitable blank lines where their lines follow ours."""
     yield added[0]
     for above, line in pairwise(added):
-        is_seam = _is_in(line, theirs) and not _is_in(above, theirs)
+        is_seam = _is_line_from_side(line, theirs) and not _is_line_from_side(above, theirs)
         follows_item = above.is_bullet or above.indent > line.indent
         if is_seam and line.is_bullet and follows_item:
             yield replace(line, gap=(above.end or b"\n") * is_spaced)
         elif is_seam and not line.number:  # the top of a file has no gap, so take the one that follows their lines
-            yield replace(line, gap=theirs[max(each.number for each in added if _is_in(each, theirs)) + 1].gap)
+            yield replace(
+                line, gap=theirs[max(each.number for each in added if _is_line_from_side(each, theirs)) + 1].gap
+            )
         else:
             yield line
 
 
-def _is_in(line: Line, side: list[Line]) -> bool:
+def _is_line_from_side(line: ChangelogLine, side: list[ChangelogLine]) -> bool:
     return line.number < len(side) and side[line.number] is line

@@ -1,7 +1,7 @@
-"""The trailer by which a commit on the user's branch names the task whose change it has.
+"""Reads and writes the trailer with which a commit on the user's branch names the task whose change it contains.
 
 Anybody can write the trailer, so it proves nothing. It says which receipt to verify, and that the user has taken the
-work, also if they have edited it since.
+work, even if they have edited it since.
 """
 
 from __future__ import annotations
@@ -9,28 +9,35 @@ from __future__ import annotations
 import re
 from typing import NamedTuple, Self
 
-CHANGE_TRAILER = "Swoosh-Change"
-_DIGITS = 12
-_LINE = re.compile(rf"^[ \t]*{CHANGE_TRAILER}: (\S+)@([0-9a-f]{{{_DIGITS}}})[ \t\r]*$", re.MULTILINE)
+CHANGE_TRAILER_KEY = "Swoosh-Change"
+_COMMIT_PREFIX_DIGITS = 12
+_TRAILER_LINE_PATTERN = re.compile(
+    rf"^[ \t]*{CHANGE_TRAILER_KEY}: (\S+)@([0-9a-f]{{{_COMMIT_PREFIX_DIGITS}}})[ \t\r]*$", re.MULTILINE
+)
 
 
-class ChangeName(NamedTuple):
-    """A task, and the first digits of its submitted commit. Another project may have a task with the same id."""
+class SubmissionReference(NamedTuple):
+    """Identifies a change by its task and the first digits of its submitted commit.
+
+    The task id alone is not enough, since another project may use it too.
+    """
 
     task: str
     submission: str
 
     @classmethod
-    def of(cls, task: str, commit: str) -> Self:
-        """The name of the change that was submitted as ``commit``."""
-        return cls(task, commit[:_DIGITS])
+    def from_commit(cls, task: str, commit: str) -> Self:
+        """Build the reference to the change that was submitted as ``commit``."""
+        return cls(task, commit[:_COMMIT_PREFIX_DIGITS])
 
     @property
     def trailer(self) -> str:
-        """Its line in a commit message."""
-        return f"{CHANGE_TRAILER}: {self.task}@{self.submission}"
+        """This is the trailer line that names the change in a commit message."""
+        return f"{CHANGE_TRAILER_KEY}: {self.task}@{self.submission}"
 
 
-def changes_named(message: str) -> list[ChangeName]:
-    """The changes that a commit message names. A squash has several, which `git merge --squash` indents."""
-    return list(dict.fromkeys(ChangeName(*found) for found in _LINE.findall(message)))
+def parse_change_trailers(message: str) -> list[SubmissionReference]:
+    """Return the changes that a commit message names. A squash commit has several, which `git merge --squash`
+    indents.
+    """
+    return list(dict.fromkeys(SubmissionReference(*found) for found in _TRAILER_LINE_PATTERN.findall(message)))

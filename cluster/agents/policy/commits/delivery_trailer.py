@@ -1,37 +1,46 @@
-"""Reads and writes the trailer of SWOOSH's commits in a pull request. It has the submission and a change id."""
+"""Reads and writes the trailer of SWOOSH's commits in a pull request. The trailer holds the submission and a change
+id.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import NamedTuple
 
-from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
 
-_TRAILER = "Swoosh-Delivery"
-_DIGITS = 12
-_LINE = re.compile(rf"^{_TRAILER}: (\S+)@([0-9a-f]{{{_DIGITS}}}) ([0-9a-f]{{{_DIGITS}}})$\n?", re.MULTILINE)
-_ENDS_WITH_TRAILERS = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
+_DELIVERY_TRAILER_KEY = "Swoosh-Delivery"
+_HASH_PREFIX_DIGITS = 12
+_TRAILER_LINE_PATTERN = re.compile(
+    rf"^{_DELIVERY_TRAILER_KEY}: (\S+)@([0-9a-f]{{{_HASH_PREFIX_DIGITS}}}) ([0-9a-f]{{{_HASH_PREFIX_DIGITS}}})$\n?",
+    re.MULTILINE,
+)
+_TRAILER_BLOCK_AT_END_PATTERN = re.compile(r"\n\n(?:[\w-]+: .*\n?)+\Z")
 
 
-class Trailer(NamedTuple):
-    """What a commit says of itself: that it delivers the submission ``name``, and how its change id begins."""
+class DeliveryTrailer(NamedTuple):
+    """Says that a commit delivers the submission ``name``. ``change`` holds the first digits of the commit's change
+    id.
+    """
 
-    name: ChangeName
+    name: SubmissionReference
     change: str
 
-    def fits(self, change_id: str) -> bool:
-        """Whether a commit with this change is still as SWOOSH has written it."""
+    def matches_change_id(self, change_id: str) -> bool:
+        """Return whether a commit with this change id is still as SWOOSH wrote it."""
         return change_id.startswith(self.change)
 
 
-def trailer_in(message: str) -> Trailer | None:
-    """The last such trailer in a commit message."""
-    found = _LINE.findall(message)
-    return Trailer(ChangeName(*found[-1][:2]), found[-1][2]) if found else None
+def parse_delivery_trailer(message: str) -> DeliveryTrailer | None:
+    """Return the last delivery trailer in a commit message, or None."""
+    found = _TRAILER_LINE_PATTERN.findall(message)
+    return DeliveryTrailer(SubmissionReference(*found[-1][:2]), found[-1][2]) if found else None
 
 
-def with_trailer(message: str, name: ChangeName, change_id: str) -> str:
-    """The message with this trailer, in place of any earlier one."""
-    text = _LINE.sub("", message).rstrip()
-    separator = "\n" if _ENDS_WITH_TRAILERS.search(text) else "\n\n"
-    return f"{text}{separator}{_TRAILER}: {name.task}@{name.submission} {change_id[:_DIGITS]}\n"
+def set_delivery_trailer(message: str, name: SubmissionReference, change_id: str) -> str:
+    """Return the message with this delivery trailer, which replaces any earlier one."""
+    text = _TRAILER_LINE_PATTERN.sub("", message).rstrip()
+    separator = "\n" if _TRAILER_BLOCK_AT_END_PATTERN.search(text) else "\n\n"
+    return (
+        f"{text}{separator}{_DELIVERY_TRAILER_KEY}: {name.task}@{name.submission} {change_id[:_HASH_PREFIX_DIGITS]}\n"
+    )

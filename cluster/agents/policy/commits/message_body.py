@@ -1,6 +1,6 @@
-"""The body of a commit message for a task: what was asked, and what the agent says that it has done.
+"""Builds the body of a task's commit message from the task's text and the agent's report.
 
-Both texts come from others. So secrets are removed, and no line of them means anything to git, a forge or SWOOSH.
+Both texts come from others. So secrets are removed, and no line of them may mean anything to git, a forge or SWOOSH.
 """
 
 from __future__ import annotations
@@ -8,34 +8,40 @@ from __future__ import annotations
 import re
 import textwrap
 
-from cluster.agents.policy.inert_text import BREAK, inert
-from cluster.agents.policy.scrubbing import Scrubber
+from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE, sanitize_for_forge
+from cluster.agents.policy.scrubbing import SecretScrubber
 
-WIDTH = 72
-CHARS_MAX = 1_200
-"""Of each text. The board has all of it."""
-_MARKUP = re.compile(r"^\s*(?:#+\s+|(?:[-=_*`~]\s*){3,}\w*$)")
-"""Git takes a line that begins with ``#`` for a comment, and ``---`` for the end of the message."""
-_ACTIVE_LINE = re.compile(r"^ *(?=[\w-]+ *:(?!//)|BREAKING CHANGE|#|---|diff -|From )", re.MULTILINE)
-"""A line that could pass for a trailer, a comment or the start of a patch."""
-_BULLET = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?")
-
-
-def commit_body(asked: str, done: str) -> str:
-    """The paragraphs between subject and trailers. Empty if both texts are."""
-    parts = {"What was asked:": _harmless(asked), "What the agent reported:": _harmless(done)}
-    return inert("\n\n".join(f"{heading}\n{text}" for heading, text in parts.items() if text))
+BODY_LINE_WIDTH = 72
+BODY_TEXT_CHARS_MAX = 1_200
+"""Each of the two texts is truncated to this length. The board has the full text."""
+_MARKDOWN_MARKUP_PATTERN = re.compile(r"^\s*(?:#+\s+|(?:[-=_*`~]\s*){3,}\w*$)")
+"""This markup is removed, because git takes a line that begins with ``#`` for a comment, and ``---`` for the end of
+the message.
+"""
+_GIT_SYNTAX_LINE_PATTERN = re.compile(r"^ *(?=[\w-]+ *:(?!//)|BREAKING CHANGE|#|---|diff -|From )", re.MULTILINE)
+"""This matches a line that could be mistaken for a trailer, a comment or the start of a patch."""
+_BULLET_PATTERN = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?")
 
 
-def _harmless(text: str) -> str:
-    text = Scrubber().scrub(text.replace(BREAK, "")).strip()  # first, since cutting or wrapping could split a secret
-    if len(text) > CHARS_MAX:
-        text = f"{text[:CHARS_MAX].rsplit(maxsplit=1)[0]} …"
-    wrapped = "\n".join(_wrapped(_MARKUP.sub("", line)) for line in text.splitlines())
-    return _ACTIVE_LINE.sub("> ", re.sub(r"\n{3,}", "\n\n", wrapped).strip())
+def format_commit_body(asked: str, done: str) -> str:
+    """Format the paragraphs between the subject and the trailers. The result is empty if both texts are empty."""
+    parts = {"What was asked:": _sanitize_body_text(asked), "What the agent reported:": _sanitize_body_text(done)}
+    return sanitize_for_forge("\n\n".join(f"{heading}\n{text}" for heading, text in parts.items() if text))
 
 
-def _wrapped(line: str) -> str:
-    bullet = _BULLET.match(line)
-    indent = " " * min(len(bullet[0]) if bullet else 0, WIDTH // 2)
-    return textwrap.fill(line, WIDTH - 2, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+def _sanitize_body_text(text: str) -> str:
+    text = (
+        SecretScrubber().scrub(text.replace(ZERO_WIDTH_SPACE, "")).strip()
+    )  # first, since cutting or wrapping could split a secret
+    if len(text) > BODY_TEXT_CHARS_MAX:
+        text = f"{text[:BODY_TEXT_CHARS_MAX].rsplit(maxsplit=1)[0]} …"
+    wrapped = "\n".join(_wrap_line(_MARKDOWN_MARKUP_PATTERN.sub("", line)) for line in text.splitlines())
+    return _GIT_SYNTAX_LINE_PATTERN.sub("> ", re.sub(r"\n{3,}", "\n\n", wrapped).strip())
+
+
+def _wrap_line(line: str) -> str:
+    bullet = _BULLET_PATTERN.match(line)
+    indent = " " * min(len(bullet[0]) if bullet else 0, BODY_LINE_WIDTH // 2)
+    return textwrap.fill(
+        line, BODY_LINE_WIDTH - 2, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )

@@ -1,4 +1,6 @@
-"""The messages that a task's commit could have in the user's history. The first that the hooks accept is used."""
+"""Builds the candidate messages for a task's commit in the user's history. The first one that the hooks accept is
+used.
+"""
 
 from __future__ import annotations
 
@@ -6,17 +8,19 @@ import re
 import textwrap
 from collections.abc import Sequence
 
-from cluster.agents.policy.commits.change_trailer import ChangeName, changes_named
-from cluster.agents.policy.commits.message_body import commit_body
-from cluster.agents.policy.inert_text import inert
-from cluster.agents.policy.submissions.gate_rules import title_message
+from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
+from cluster.agents.policy.commits.message_body import format_commit_body
+from cluster.agents.policy.inert_text import sanitize_for_forge
+from cluster.agents.policy.submissions.gate_rules import build_gate_commit_message
 from swoosh.state import BoardTask
 
-SUBJECTS_READ = 20
-"""How many of the newest commits show the style of a repository."""
-_SUBJECT_CHARS = 72
-_CONVENTIONAL = re.compile(r"(?:build|chore|ci|docs|feat|fix|perf|refactor|revert|style|test)(?:\([^()]+\))?!?: \S")
-_TYPES = {
+STYLE_SAMPLE_COMMITS = 20
+"""This many of the newest commits are read to detect the repository's style of subjects."""
+_SUBJECT_CHARS_MAX = 72
+_CONVENTIONAL_SUBJECT_PATTERN = re.compile(
+    r"(?:build|chore|ci|docs|feat|fix|perf|refactor|revert|style|test)(?:\([^()]+\))?!?: \S"
+)
+_VERBS_BY_COMMIT_TYPE = {
     "feat": ("add", "allow", "create", "implement", "introduce", "let", "support"),
     "fix": ("avoid", "correct", "fix", "handle", "prevent", "repair"),
     "docs": ("describe", "document", "explain"),
@@ -24,66 +28,83 @@ _TYPES = {
     "revert": ("revert",),
     "test": ("cover", "test"),
 }
-"""The types of Conventional Commits, by the first word of a title. Any other title is a `chore`."""
-_MERGE_SUBJECT = re.compile(r"^Merge task \S+: ")
-_KEPT_TRAILER = re.compile(r"^(?:Done-by|Closes): .+$", re.MULTILINE)
+"""This lists, for each Conventional Commits type, the first words of a title that suggest it.
+
+Any other title is a `chore`.
+"""
+_MERGE_SUBJECT_PREFIX = re.compile(r"^Merge task \S+: ")
+_PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Closes): .+$", re.MULTILINE)
 
 
-def are_conventional(subjects: Sequence[str]) -> bool:
-    """Whether most of these subjects follow Conventional Commits."""
-    return 2 * sum(bool(_CONVENTIONAL.match(each)) for each in subjects) > len(subjects)
+def are_conventional_commits(subjects: Sequence[str]) -> bool:
+    """Return whether most of these subjects follow Conventional Commits."""
+    return 2 * sum(bool(_CONVENTIONAL_SUBJECT_PATTERN.match(each)) for each in subjects) > len(subjects)
 
 
-def messages_for(
-    name: ChangeName, task: BoardTask, submitted: str, merged: str, *, conventional: bool, more: Sequence[str] = ()
+def build_commit_messages(
+    name: SubmissionReference,
+    task: BoardTask,
+    submitted: str,
+    merged: str,
+    *,
+    conventional: bool,
+    more: Sequence[str] = (),
 ) -> list[str]:
-    """The best message first. ``submitted`` and ``merged`` are those of the task's last commit and of its merge.
+    """Build the candidate commit messages, best first.
 
-    ``more`` are further trailers. Of a removed task, only the merge still has the title.
+    ``submitted`` and ``merged`` are the messages of the task's last commit and of its merge. ``more`` holds further
+    trailers. For a removed task, only the merge still has the title.
     """
     if task.removed:
-        task = BoardTask(_MERGE_SUBJECT.sub("", merged.partition("\n")[0]))
-    trailers = [*_KEPT_TRAILER.findall(merged), name.trailer, *more]
-    return messages_with(name.task, task, submitted, trailers, conventional=conventional)
+        task = BoardTask(_MERGE_SUBJECT_PREFIX.sub("", merged.partition("\n")[0]))
+    trailers = [*_PRESERVED_TRAILER_PATTERN.findall(merged), name.trailer, *more]
+    return build_messages_with_trailers(name.task, task, submitted, trailers, conventional=conventional)
 
 
-def messages_with(
+def build_messages_with_trailers(
     name: str, task: BoardTask, submitted: str, trailers: Sequence[str], *, conventional: bool = False
 ) -> list[str]:
-    """As ``messages_for``, with exactly these trailers."""
-    bodies, end = dict.fromkeys([commit_body(task.text, task.note).strip(), ""]), "\n".join(trailers)
-    subjects = _subjects(name, task.title, submitted, conventional)
+    """Build candidate messages like ``build_commit_messages``, but with exactly these trailers."""
+    bodies, end = dict.fromkeys([format_commit_body(task.text, task.note).strip(), ""]), "\n".join(trailers)
+    subjects = _list_candidate_subjects(name, task.title, submitted, conventional)
     return ["\n\n".join(filter(None, (subject, body, end))) + "\n" for subject in subjects for body in bodies]
 
 
-def done_by(merged: str) -> list[str]:
-    """The trailer that names the agent, from the message of a task's merge."""
-    return [each for each in _KEPT_TRAILER.findall(merged) if each.startswith("Done-by")]
+def extract_done_by_trailers(merged: str) -> list[str]:
+    """Return the ``Done-by`` trailer, which names the agent, from the message of a task's merge."""
+    return [each for each in _PRESERVED_TRAILER_PATTERN.findall(merged) if each.startswith("Done-by")]
 
 
-def naming(name: ChangeName, message: str) -> str:
-    """A message with the trailer for this change, which a hook may have removed."""
-    return message if name in changes_named(message) else f"{message.rstrip()}\n\n{name.trailer}\n"
+def ensure_change_trailer(name: SubmissionReference, message: str) -> str:
+    """Append the trailer for this change unless the message has it. A hook may have removed it."""
+    return message if name in parse_change_trailers(message) else f"{message.rstrip()}\n\n{name.trailer}\n"
 
 
-def _subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:
-    """The gate's commit has the subject that the agent gave for the whole task. Its own may be about one step."""
+def _list_candidate_subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:
+    """List the candidate subjects, best first.
+
+    The subject of the gate's commit comes first, since the agent gave it for the whole task. That of the agent's own
+    commit may cover only one step.
+    """
     title, last = (
-        title_message(each, task).partition("\n")[0] for each in (title, submitted.partition("\n")[0] or title)
+        build_gate_commit_message(each, task).partition("\n")[0]
+        for each in (title, submitted.partition("\n")[0] or title)
     )
     given = [last, title] if f"Task: {task}" in submitted.splitlines() else [title, last]
-    subjects = [*given, *conventional_subjects(title)]
+    subjects = [*given, *build_conventional_subjects(title)]
     if conventional:
-        subjects.sort(key=lambda each: not _CONVENTIONAL.match(each))
-    shortened = [textwrap.wrap(each, _SUBJECT_CHARS)[0] for each in subjects]
-    return list(dict.fromkeys(map(inert, [*subjects, *shortened])))
+        subjects.sort(key=lambda each: not _CONVENTIONAL_SUBJECT_PATTERN.match(each))
+    shortened = [textwrap.wrap(each, _SUBJECT_CHARS_MAX)[0] for each in subjects]
+    return list(dict.fromkeys(map(sanitize_for_forge, [*subjects, *shortened])))
 
 
-def conventional_subjects(title: str) -> list[str]:
-    """A title as Conventional Commits want it: with the type that its first word suggests, and then as a `chore`."""
-    if _CONVENTIONAL.match(title):
+def build_conventional_subjects(title: str) -> list[str]:
+    """Format a title as Conventional Commits subjects: first with the type that its first word suggests, and then
+    as a `chore`.
+    """
+    if _CONVENTIONAL_SUBJECT_PATTERN.match(title):
         return [title]
     first, space, rest = title.rstrip(".").partition(" ")
-    kind = next((kind for kind, words in _TYPES.items() if first.lower() in words), "chore")
+    kind = next((kind for kind, words in _VERBS_BY_COMMIT_TYPE.items() if first.lower() in words), "chore")
     text = f"{first.lower() if first.istitle() else first}{space}{rest}"
     return list(dict.fromkeys([f"{kind}: {rest if kind == 'revert' and rest else text}", f"chore: {text}"]))

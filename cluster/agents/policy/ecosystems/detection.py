@@ -11,26 +11,33 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from cluster.agents.policy.ecosystems.files import MANIFESTS
+from cluster.agents.policy.ecosystems.files import MANIFEST_FILE_PATTERNS
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
-from cluster.agents.policy.ecosystems.setups import setup_command
-from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNERS
-from cluster.agents.policy.ecosystems.targets import Target, suite_targets
-from cluster.agents.policy.paths import matches
+from cluster.agents.policy.ecosystems.setups import build_setup_command
+from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, TASK_RUNNER_FILES
+from cluster.agents.policy.ecosystems.targets import TaskRunnerTarget, find_test_targets
+from cluster.agents.policy.paths import matches_path_patterns
 
-_FILES_READ = (*(name for names in TASK_RUNNERS.values() for name in names), *MANIFESTS, "tox.ini", "CMakeLists.txt")
-_SCRIPT = re.compile(r"(?m)(?:^[ \t@+-]*|[;&|] *|\b(?:(?:ba)?sh|python3?|node|perl|run) +)(?:\./)?([\w./-]+)")
-_DELEGATES = re.compile(r"\b(?:make|just|docker|podman)\b")
+_CONTENT_FILE_PATTERNS = (
+    *(name for names in TASK_RUNNER_FILES.values() for name in names),
+    *MANIFEST_FILE_PATTERNS,
+    "tox.ini",
+    "CMakeLists.txt",
+)
+_INVOKED_SCRIPT_PATTERN = re.compile(
+    r"(?m)(?:^[ \t@+-]*|[;&|] *|\b(?:(?:ba)?sh|python3?|node|perl|run) +)(?:\./)?([\w./-]+)"
+)
+_DELEGATING_PROGRAM_PATTERN = re.compile(r"\b(?:make|just|docker|podman)\b")
 
 
 @dataclass(frozen=True, slots=True)
-class UsualCheck:
-    """A test command, and the file that suggests it.
+class DetectedCheck:
+    """Holds a detected test command, and the file that suggests it.
 
     Attributes:
-        setup: the setup command without which it cannot run.
-        missing: the programs that either needs and that are not installed.
-        ignored_locks: the lock files of other package managers for the same packages.
+        setup: It is the setup command that must run first.
+        missing: It lists the programs that either command needs but that are not installed.
+        ignored_locks: It lists the lock files of other package managers for the same packages.
     """
 
     command: str
@@ -40,28 +47,34 @@ class UsualCheck:
     ignored_locks: tuple[str, ...] = ()
 
 
-def is_read(path: str) -> bool:
-    """Whether the content of a file matters here. Of all others, the name is enough."""
-    return ("/" not in path or path.endswith(".txt")) and path.count("/") < 2 and matches(_FILES_READ, path)
+def is_content_needed(path: str) -> bool:
+    """Return whether detection needs the content of this file. For all other files, the name is enough."""
+    return (
+        ("/" not in path or path.endswith(".txt"))
+        and path.count("/") < 2
+        and matches_path_patterns(_CONTENT_FILE_PATTERNS, path)
+    )
 
 
-def usual_checks(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[UsualCheck]:
-    """The likeliest test command of a repository, followed by other ways to run the same tests.
+def detect_check_commands(files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[DetectedCheck]:
+    """Return the most likely test command of a repository, followed by other ways to run the same tests.
 
-    ``files`` has the paths of folders too. The list is empty if nothing suggests a command.
+    ``files`` also has the paths of folders. The list is empty if nothing suggests a command.
     """
-    used = _in_order([each for each in ECOSYSTEMS if _is_used(each, files)], files, is_installed)
-    suites = [(each, source) for each in used if (source := _suite(each, files))]
-    suites.sort(key=lambda suite: matches(("test_*.py",), suite[1]))  # projects of all languages have such scripts
+    used = _sort_by_preference([each for each in ECOSYSTEMS if _is_ecosystem_used(each, files)], files, is_installed)
+    suites = [(each, source) for each in used if (source := _find_suite_file(each, files))]
+    suites.sort(
+        key=lambda suite: matches_path_patterns(("test_*.py",), suite[1])
+    )  # projects of all languages have such scripts
 
-    def found(command: str, source: str, needed: Sequence[Ecosystem]) -> UsualCheck:
-        setup = " && ".join(setup_command(each.setup, files) for each in needed if each.setup)
+    def found(command: str, source: str, needed: Sequence[Ecosystem]) -> DetectedCheck:
+        setup = " && ".join(build_setup_command(each.setup, files) for each in needed if each.setup)
         missing = tuple(each.program for each in needed if not is_installed(each.program))
-        return UsualCheck(command, source, setup or None, missing, _ignored_locks(needed, files))
+        return DetectedCheck(command, source, setup or None, missing, _find_ignored_lock_files(needed, files))
 
-    for target in suite_targets(files):
-        if not suites or _runs_a_suite(target, files, used):
-            needed = list(_needed_by(target, files, used))
+    for target in find_test_targets(files):
+        if not suites or _may_run_test_suite(target, files, used):
+            needed = list(_find_required_ecosystems(target, files, used))
             checks = [found(target.command, target.source, needed)]
             is_optional = needed and not any(each.locks for each in needed)
             return [*checks, replace(checks[0], setup=None, missing=())] if is_optional else checks
@@ -72,16 +85,24 @@ def usual_checks(files: ProjectFiles, is_installed: Callable[[str], bool]) -> li
     return list({each.check: found(each.check, source, [each]) for each, source in same}.values())
 
 
-def _is_used(ecosystem: Ecosystem, files: ProjectFiles) -> bool:
-    return bool(files.first(*ecosystem.markers) or (not ecosystem.setup and ecosystem.suite and ecosystem.suite(files)))
+def _is_ecosystem_used(ecosystem: Ecosystem, files: ProjectFiles) -> bool:
+    return bool(
+        files.find_top_level_file(*ecosystem.markers)
+        or (not ecosystem.setup and ecosystem.suite and ecosystem.suite(files))
+    )
 
 
-def _suite(ecosystem: Ecosystem, files: ProjectFiles) -> str | None:
-    return ecosystem.suite(files) if ecosystem.suite else files.first(*ecosystem.markers)
+def _find_suite_file(ecosystem: Ecosystem, files: ProjectFiles) -> str | None:
+    return ecosystem.suite(files) if ecosystem.suite else files.find_top_level_file(*ecosystem.markers)
 
 
-def _in_order(used: Sequence[Ecosystem], files: ProjectFiles, is_installed: Callable[[str], bool]) -> list[Ecosystem]:
-    """Of two package managers with lock files, the one that the project names wins, and else one that is installed."""
+def _sort_by_preference(
+    used: Sequence[Ecosystem], files: ProjectFiles, is_installed: Callable[[str], bool]
+) -> list[Ecosystem]:
+    """Sort the ecosystems by preference.
+
+    Of two package managers with lock files, prefer the one that the project names, and otherwise one that is installed.
+    """
     languages = [each.language for each in used]
 
     def rank(each: Ecosystem) -> tuple[int, bool, bool, bool]:
@@ -93,24 +114,28 @@ def _in_order(used: Sequence[Ecosystem], files: ProjectFiles, is_installed: Call
     return sorted(used, key=rank)
 
 
-def _ignored_locks(needed: Sequence[Ecosystem], files: ProjectFiles) -> tuple[str, ...]:
+def _find_ignored_lock_files(needed: Sequence[Ecosystem], files: ProjectFiles) -> tuple[str, ...]:
     languages, own = {each.language for each in needed}, {name for each in needed for name in each.locks}
     names = {name for each in ECOSYSTEMS if each.language in languages for name in each.locks}
     return tuple(sorted(name for name in names - own if name in files.paths))
 
 
-def _runs_a_suite(target: Target, files: ProjectFiles, used: Sequence[Ecosystem]) -> bool:
-    """Whether it starts a test runner, or a script of the project's, or anything else that may start one."""
-    if _DELEGATES.search(target.script) or any(each.runs_tests(target.script) for each in used):
+def _may_run_test_suite(target: TaskRunnerTarget, files: ProjectFiles, used: Sequence[Ecosystem]) -> bool:
+    """Return whether the target starts a test runner, one of the project's scripts, or anything else that may start
+    a test runner.
+    """
+    if _DELEGATING_PROGRAM_PATTERN.search(target.script) or any(each.runs_tests(target.script) for each in used):
         return True
-    return any(word in files.paths for word in _SCRIPT.findall(target.script))
+    return any(word in files.paths for word in _INVOKED_SCRIPT_PATTERN.findall(target.script))
 
 
-def _needed_by(target: Target, files: ProjectFiles, used: Sequence[Ecosystem]) -> Iterator[Ecosystem]:
-    """For each language, the ecosystem that installs what the target runs."""
-    text = files.text(target.source)
+def _find_required_ecosystems(
+    target: TaskRunnerTarget, files: ProjectFiles, used: Sequence[Ecosystem]
+) -> Iterator[Ecosystem]:
+    """Yield, for each language, the ecosystem that installs the programs which the target runs."""
+    text = files.get_content(target.source)
     for language in dict.fromkeys(each.language for each in used):
         rows = [each for each in used if each.language == language and each.setup and each.setup.serves_targets]
         named = [each for each in rows if each.locks and each.is_used_by(target.script)]
         if named or (language.is_used_by(target.script) and not (language.own_setup and language.own_setup in text)):
-            yield from (named or [each for each in rows if each.locks or _suite(each, files)])[:1]
+            yield from (named or [each for each in rows if each.locks or _find_suite_file(each, files)])[:1]

@@ -1,6 +1,8 @@
-"""What the table says about a repository's files: which ecosystems they show, and which are tests or manifests.
+"""Classifies a repository's files with the table of ecosystems: which ecosystems they indicate, and which are tests or
+manifests.
 
-The constants are patterns for ``policy.paths.matches``. They cover all ecosystems, since a repository may mix them.
+The constants are gitignore-style patterns for ``policy.paths``. They cover all ecosystems, since a repository may mix
+them.
 """
 
 from __future__ import annotations
@@ -8,31 +10,33 @@ from __future__ import annotations
 from collections.abc import Collection
 from fnmatch import filter as matching
 
-from cluster.agents.policy.ecosystems.model import Ecosystem, subcommands
-from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES, TASK_RUNNERS
+from cluster.agents.policy.ecosystems.model import Ecosystem, build_subcommands
+from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES, TASK_RUNNER_FILES
 
-TEST_FILES = (
+TEST_FILE_PATTERNS = (
     *("test", "tests", "spec", "test_*", "*_test.*", "*_spec.*", "*.test.*", "*.spec.*", "*Test.*"),
     *(pattern for each in LANGUAGES for pattern in each.tests),
 )
-TEST_DATA = ("testdata", "test-data", "fixtures", "__fixtures__", "__snapshots__", "*.snap", "*.golden")
-"""Data of tests that may lie outside their folders."""
-INLINE_TESTS = tuple(pattern for each in LANGUAGES for pattern in each.inline_tests)
-CHECK_SETTINGS = (
-    *(name for names in TASK_RUNNERS.values() for name in names),
+TEST_DATA_PATTERNS = ("testdata", "test-data", "fixtures", "__fixtures__", "__snapshots__", "*.snap", "*.golden")
+"""These patterns match test data, which may lie outside the test folders."""
+INLINE_TEST_FILE_PATTERNS = tuple(pattern for each in LANGUAGES for pattern in each.inline_tests)
+CHECK_SETTINGS_FILE_PATTERNS = (
+    *(name for names in TASK_RUNNER_FILES.values() for name in names),
     "Taskfile.y*ml",
     *(pattern for each in LANGUAGES for pattern in each.check_settings),
 )
-CHECK_SECTIONS = {name: sections for each in LANGUAGES for name, sections in each.check_sections.items()}
-DEPENDENCY_SECTIONS = {name: sections for each in LANGUAGES for name, sections in each.dependency_sections.items()}
-MANIFESTS = tuple(dict.fromkeys(pattern for each in ECOSYSTEMS for pattern in each.manifests))
-LOCK_FILES = tuple(dict.fromkeys(name for each in ECOSYSTEMS for name in each.locks))
-GENERATED = tuple(pattern for each in LANGUAGES for pattern in each.generated)
-_ORDINARY_TARGETS = "test tests check lint format fmt typecheck build"
+CHECK_SECTIONS_BY_FILE = {name: sections for each in LANGUAGES for name, sections in each.check_sections.items()}
+DEPENDENCY_SECTIONS_BY_FILE = {
+    name: sections for each in LANGUAGES for name, sections in each.dependency_sections.items()
+}
+MANIFEST_FILE_PATTERNS = tuple(dict.fromkeys(pattern for each in ECOSYSTEMS for pattern in each.manifests))
+LOCK_FILE_NAMES = tuple(dict.fromkeys(name for each in ECOSYSTEMS for name in each.locks))
+GENERATED_FILE_PATTERNS = tuple(pattern for each in LANGUAGES for pattern in each.generated)
+_COMMON_TARGET_NAMES = "test tests check lint format fmt typecheck build"
 
 
-def ecosystems_in(paths: Collection[str]) -> tuple[Ecosystem, ...]:
-    """The ecosystems that a repository with these files may use, in any of its folders."""
+def detect_ecosystems(paths: Collection[str]) -> tuple[Ecosystem, ...]:
+    """Return the ecosystems that a repository with these files may use, in any of its folders."""
     names = {path.rpartition("/")[2] for path in paths}
     return tuple(
         each
@@ -41,18 +45,23 @@ def ecosystems_in(paths: Collection[str]) -> tuple[Ecosystem, ...]:
     )
 
 
-def configured_for(paths: Collection[str]) -> tuple[Ecosystem, ...]:
-    """The ecosystems whose variables are set in a workspace: nearly all, since an agent may begin to use any."""
-    used = [each for each in ecosystems_in(paths) if each.disturbs_others]
+def select_ecosystems_to_configure(paths: Collection[str]) -> tuple[Ecosystem, ...]:
+    """Return the ecosystems whose variables are set in a workspace.
+
+    That is nearly all of them, since an agent may begin to use any.
+    """
+    used = [each for each in detect_ecosystems(paths) if each.disturbs_others]
     return (*(each for each in ECOSYSTEMS if not each.disturbs_others), *used[:1])
 
 
-def ordinary_commands(paths: Collection[str]) -> tuple[str, ...]:
-    """How the commands begin that an agent ordinarily needs in a repository with these files, git aside."""
-    commands = [command for each in ecosystems_in(paths) for command in (*each.commands, *each.language.tools)]
-    for program, names in TASK_RUNNERS.items():
+def list_usual_command_prefixes(paths: Collection[str]) -> tuple[str, ...]:
+    """List the prefixes of the commands, other than git, that an agent usually needs in a repository with these
+    files.
+    """
+    commands = [command for each in detect_ecosystems(paths) for command in (*each.commands, *each.language.tools)]
+    for program, names in TASK_RUNNER_FILES.items():
         if any(name in paths for name in names):
-            commands += subcommands(program, _ORDINARY_TARGETS)
+            commands += build_subcommands(program, _COMMON_TARGET_NAMES)
     if ".pre-commit-config.yaml" in paths:
         commands.append("pre-commit run")
     return tuple(dict.fromkeys(commands))

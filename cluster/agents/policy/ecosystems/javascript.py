@@ -1,4 +1,4 @@
-"""The rows for the package managers of JavaScript: pnpm, Yarn, Bun and npm."""
+"""Defines the ecosystems of the JavaScript package managers: pnpm, Yarn, Bun and npm."""
 
 from __future__ import annotations
 
@@ -6,15 +6,35 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 
-from cluster.agents.policy.ecosystems.model import Cache, Ecosystem, Language, ProjectFiles, Runner, Setup, subcommands
+from cluster.agents.policy.ecosystems.model import (
+    Ecosystem,
+    KnownTestRunner,
+    Language,
+    PackageSetup,
+    ProjectFiles,
+    ToolCache,
+    build_subcommands,
+)
 
-MANIFEST = "package.json"
-_INSTALL_SCRIPTS = ("preinstall", "install", "postinstall", "prepublish", "preprepare", "prepare", "postprepare")
-_BUILDS_NOTHING = re.compile(
+PACKAGE_JSON = "package.json"
+_INSTALL_SCRIPT_NAMES = ("preinstall", "install", "postinstall", "prepublish", "preprepare", "prepare", "postprepare")
+_NON_BUILDING_SCRIPT_PATTERN = re.compile(
     r"(?:npx )?(?:husky(?: install)?|lefthook install|simple-git-hooks|patch-package|only-allow \w+)(?: \|\| true)?"
 )
-_TOOLS = ("jest", "vitest", "mocha", "ava", "eslint", "prettier", "biome", "oxlint", "stylelint", "tsc", "vue-tsc")
-_SCRIPTS = "run test lint format fmt typecheck check build " + " ".join(_TOOLS)
+_DEV_TOOL_NAMES = (
+    "jest",
+    "vitest",
+    "mocha",
+    "ava",
+    "eslint",
+    "prettier",
+    "biome",
+    "oxlint",
+    "stylelint",
+    "tsc",
+    "vue-tsc",
+)
+_COMMON_SCRIPT_NAMES = "run test lint format fmt typecheck check build " + " ".join(_DEV_TOOL_NAMES)
 
 JAVASCRIPT = Language(
     "JavaScript",
@@ -23,9 +43,9 @@ JAVASCRIPT = Language(
         *("jest.config.*", "jest.setup.*", "vitest.config.*", "vitest.setup.*", "vitest.workspace.*"),
         *("playwright.config.*", "karma.conf.*", ".mocharc*", "ava.config.*"),
     ),
-    check_sections={MANIFEST: ("scripts", "jest", "mocha", "ava")},
+    check_sections={PACKAGE_JSON: ("scripts", "jest", "mocha", "ava")},
     dependency_sections={
-        MANIFEST: (
+        PACKAGE_JSON: (
             *("dependencies", "devDependencies", "optionalDependencies", "peerDependencies", "peerDependenciesMeta"),
             *("name", "version", "overrides", "resolutions", "workspaces", "pnpm"),
         )
@@ -34,48 +54,48 @@ JAVASCRIPT = Language(
     tools=(
         "node",
         "npx",
-        *(f"{at}{tool}" for at in ("", "node_modules/.bin/", "./node_modules/.bin/") for tool in _TOOLS),
+        *(f"{at}{tool}" for at in ("", "node_modules/.bin/", "./node_modules/.bin/") for tool in _DEV_TOOL_NAMES),
     ),
-    runners=(Runner.VITEST, Runner.JEST, Runner.MOCHA, Runner.NODE),
+    runners=(KnownTestRunner.VITEST, KnownTestRunner.JEST, KnownTestRunner.MOCHA, KnownTestRunner.NODE),
     test_programs=("jest", "vitest", "mocha", "ava", "tap", "karma", "playwright", "--test"),
     programs=("npm", "npx", "pnpm", "yarn", "bun", "bunx", "node_modules"),
 )
 
 
-def _suite(files: ProjectFiles) -> str | None:
-    script = files.section(MANIFEST, "scripts.test")
+def _find_suite_file(files: ProjectFiles) -> str | None:
+    script = files.read_config_value(PACKAGE_JSON, "scripts.test")
     is_real = isinstance(script, str) and script.strip() and "no test specified" not in script  # from `npm init`
-    return MANIFEST if is_real else None
+    return PACKAGE_JSON if is_real else None
 
 
-def _builds(files: ProjectFiles) -> bool:
-    tables = (files.table(path, "scripts") for path in files.contents if path.endswith(MANIFEST))
-    scripts = (str(table[name]) for table in tables for name in _INSTALL_SCRIPTS if name in table)
+def _does_install_build_project(files: ProjectFiles) -> bool:
+    tables = (files.read_config_table(path, "scripts") for path in files.contents if path.endswith(PACKAGE_JSON))
+    scripts = (str(table[name]) for table in tables for name in _INSTALL_SCRIPT_NAMES if name in table)
     copies_own_packages = any(
         re.search(r'"injected"|"file:|inject-?[wW]orkspace.*true', each) for each in files.contents.values()
     )
     has_addon = any(path.endswith("binding.gyp") for path in files.paths)
-    return has_addon or copies_own_packages or not all(map(_BUILDS_NOTHING.fullmatch, scripts))
+    return has_addon or copies_own_packages or not all(map(_NON_BUILDING_SCRIPT_PATTERN.fullmatch, scripts))
 
 
-def _setup(command: str, *inputs: str) -> Setup:
+def _build_node_setup(command: str, *inputs: str) -> PackageSetup:
     shared = (".npmrc", ".nvmrc", ".node-version", "/patches", "*.prisma")
-    return Setup(
+    return PackageSetup(
         command,
         folder="node_modules",
         inputs=(*shared, *inputs),
         interpreters=("node",),
         variables=("NPM_CONFIG_", "PNPM_", "YARN_", "BUN_", "NODE_ENV"),
         user_settings=(".npmrc", ".config/pnpm/rc", ".yarnrc", ".bunfig.toml", ".volta/tools/user/platform.json"),
-        builds=_builds,
+        builds=_does_install_build_project,
     )
 
 
-def _named(program: str) -> Callable[[ProjectFiles], bool]:
-    return lambda files: str(files.section(MANIFEST, "packageManager")).startswith(f"{program}@")
+def _make_package_manager_predicate(program: str) -> Callable[[ProjectFiles], bool]:
+    return lambda files: str(files.read_config_value(PACKAGE_JSON, "packageManager")).startswith(f"{program}@")
 
 
-_COREPACK = Cache("corepack", "COREPACK_HOME", ".cache/node/corepack", only_strict=True)
+_COREPACK_CACHE = ToolCache("corepack", "COREPACK_HOME", ".cache/node/corepack", only_strict=True)
 
 NPM = Ecosystem(
     "npm",
@@ -83,23 +103,25 @@ NPM = Ecosystem(
     program="npm",
     markers=("package-lock.json", "npm-shrinkwrap.json"),
     check="npm test",
-    suite=_suite,
-    setup=_setup("npm ci --no-fund --no-audit --no-progress"),
-    manifests=(MANIFEST,),
+    suite=_find_suite_file,
+    setup=_build_node_setup("npm ci --no-fund --no-audit --no-progress"),
+    manifests=(PACKAGE_JSON,),
     locks=("package-lock.json", "npm-shrinkwrap.json"),
-    is_named=_named("npm"),
+    is_named=_make_package_manager_predicate("npm"),
     update_lock="npm install --package-lock-only --ignore-scripts --no-fund --no-audit",
     caches=(
-        Cache("npm", "npm_config_cache", ".npm"),
-        Cache("node-gyp", "npm_package_config_node_gyp_devdir", ".cache/node-gyp", only_strict=True),
+        ToolCache("npm", "npm_config_cache", ".npm"),
+        ToolCache("node-gyp", "npm_package_config_node_gyp_devdir", ".cache/node-gyp", only_strict=True),
     ),
     offline={"npm_config_offline": "true"},
-    commands=subcommands("npm", "install i add ci uninstall remove update dedupe run test exec ls view outdated pkg"),
+    commands=build_subcommands(
+        "npm", "install i add ci uninstall remove update dedupe run test exec ls view outdated pkg"
+    ),
 )
 NPM_WITHOUT_LOCK = replace(
     NPM,
-    markers=(MANIFEST,),
-    setup=_setup("npm install --no-package-lock --no-fund --no-audit --no-progress"),
+    markers=(PACKAGE_JSON,),
+    setup=_build_node_setup("npm install --no-package-lock --no-fund --no-audit --no-progress"),
     locks=(),
     update_lock=None,
 )
@@ -109,23 +131,25 @@ PNPM = Ecosystem(
     program="pnpm",
     markers=("pnpm-lock.yaml",),
     check="pnpm test",
-    suite=_suite,
-    setup=_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
-    manifests=(MANIFEST, "pnpm-workspace.yaml"),
+    suite=_find_suite_file,
+    setup=_build_node_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
+    manifests=(PACKAGE_JSON, "pnpm-workspace.yaml"),
     locks=("pnpm-lock.yaml",),
-    is_named=_named("pnpm"),
+    is_named=_make_package_manager_predicate("pnpm"),
     update_lock="pnpm install --lockfile-only --no-frozen-lockfile --ignore-scripts",
     caches=(
         # Up to version 10, pnpm reads npm's variables.
-        *(Cache("pnpm-store", f"{each}_config_store_dir", ".local/share/pnpm/store") for each in ("npm", "pnpm")),
-        *(Cache("pnpm", f"{each}_config_cache_dir", ".cache/pnpm") for each in ("npm", "pnpm")),
-        *(Cache("pnpm-state", f"{each}_config_state_dir", ".local/state/pnpm") for each in ("npm", "pnpm")),
-        Cache("pnpm-home", "PNPM_HOME", ".local/share/pnpm", only_strict=True),
-        _COREPACK,
+        *(ToolCache("pnpm-store", f"{each}_config_store_dir", ".local/share/pnpm/store") for each in ("npm", "pnpm")),
+        *(ToolCache("pnpm", f"{each}_config_cache_dir", ".cache/pnpm") for each in ("npm", "pnpm")),
+        *(ToolCache("pnpm-state", f"{each}_config_state_dir", ".local/state/pnpm") for each in ("npm", "pnpm")),
+        ToolCache("pnpm-home", "PNPM_HOME", ".local/share/pnpm", only_strict=True),
+        _COREPACK_CACHE,
     ),
     variables={f"{each}_config_package_import_method": "clone-or-copy" for each in ("npm", "pnpm")},
     offline={f"{each}_config_offline": "true" for each in ("npm", "pnpm")},
-    commands=subcommands("pnpm", f"install i add remove update dedupe exec dlx list why view --filter -r {_SCRIPTS}"),
+    commands=build_subcommands(
+        "pnpm", f"install i add remove update dedupe exec dlx list why view --filter -r {_COMMON_SCRIPT_NAMES}"
+    ),
     disturbs_others=True,
 )
 YARN_CLASSIC = Ecosystem(
@@ -134,22 +158,26 @@ YARN_CLASSIC = Ecosystem(
     program="yarn",
     markers=("yarn.lock",),
     check="yarn test",
-    suite=_suite,
-    setup=_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
-    manifests=(MANIFEST,),
+    suite=_find_suite_file,
+    setup=_build_node_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
+    manifests=(PACKAGE_JSON,),
     locks=("yarn.lock",),
-    is_named=_named("yarn"),
+    is_named=_make_package_manager_predicate("yarn"),
     update_lock="yarn install --ignore-scripts --non-interactive",
-    caches=(Cache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK),
-    commands=subcommands("yarn", f"install add remove up upgrade exec dlx why info workspace {_SCRIPTS}"),
+    caches=(ToolCache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK_CACHE),
+    commands=build_subcommands(
+        "yarn", f"install add remove up upgrade exec dlx why info workspace {_COMMON_SCRIPT_NAMES}"
+    ),
     disturbs_others=True,
 )
 YARN = replace(
     YARN_CLASSIC,
     markers=(".yarnrc.yml",),
-    setup=Setup("yarn install --immutable"),  # what it makes has relative paths to its cache, and so cannot be moved
+    setup=PackageSetup(
+        "yarn install --immutable"
+    ),  # what it makes has relative paths to its cache, and so cannot be moved
     update_lock="YARN_ENABLE_IMMUTABLE_INSTALLS=false yarn install --mode=update-lockfile",
-    caches=(Cache("yarn-berry", "YARN_GLOBAL_FOLDER", ".yarn/berry"), _COREPACK),
+    caches=(ToolCache("yarn-berry", "YARN_GLOBAL_FOLDER", ".yarn/berry"), _COREPACK_CACHE),
 )
 BUN = Ecosystem(
     "Bun",
@@ -157,12 +185,12 @@ BUN = Ecosystem(
     program="bun",
     markers=("bun.lock", "bun.lockb"),
     check="bun run test",
-    suite=_suite,
-    setup=_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
-    manifests=(MANIFEST,),
+    suite=_find_suite_file,
+    setup=_build_node_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
+    manifests=(PACKAGE_JSON,),
     locks=("bun.lock", "bun.lockb"),
-    is_named=_named("bun"),
+    is_named=_make_package_manager_predicate("bun"),
     update_lock="bun install --lockfile-only --ignore-scripts",
-    caches=(Cache("bun", "BUN_INSTALL_CACHE_DIR", ".bun/install/cache"),),
-    commands=(*subcommands("bun", f"install add remove update x {_SCRIPTS}"), "bunx"),
+    caches=(ToolCache("bun", "BUN_INSTALL_CACHE_DIR", ".bun/install/cache"),),
+    commands=(*build_subcommands("bun", f"install add remove update x {_COMMON_SCRIPT_NAMES}"), "bunx"),
 )

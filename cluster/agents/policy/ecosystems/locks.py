@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from posixpath import basename, dirname, join
 
-from cluster.agents.policy.ecosystems.files import DEPENDENCY_SECTIONS, TEST_DATA, TEST_FILES
+from cluster.agents.policy.ecosystems.files import DEPENDENCY_SECTIONS_BY_FILE, TEST_DATA_PATTERNS, TEST_FILE_PATTERNS
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
-from cluster.agents.policy.paths import matches
+from cluster.agents.policy.paths import matches_path_patterns
 
-_NO_NETWORK = re.compile(
+_NETWORK_ERROR_PATTERN = re.compile(
     r"ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|dns error|connection refused|could(?: not|n't) resolve host"
     r"|failure in name resolution|network is unreachable|all attempts to connect|no such host|service unavailable",
     re.IGNORECASE,
@@ -21,7 +21,7 @@ _NO_NETWORK = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class LockFile:
-    """A lock file, and the command that updates it. That runs in the file's folder."""
+    """Holds the path of a lock file and the command that updates it. The command runs in the file's folder."""
 
     path: str
     ecosystem: Ecosystem
@@ -29,12 +29,15 @@ class LockFile:
 
     @property
     def folder(self) -> str:
-        """Its folder in the repository."""
+        """This is the lock file's folder within the repository."""
         return dirname(self.path)
 
 
-def lock_file(path: str, paths: Collection[str]) -> LockFile | None:
-    """The lock file at ``path`` in a repository with these files; None if SWOOSH knows no tool that updates it."""
+def identify_lock_file(path: str, paths: Collection[str]) -> LockFile | None:
+    """Identify the lock file at ``path`` in a repository with these files.
+
+    Return None if SWOOSH knows no tool that updates it.
+    """
     folder, name = dirname(path), basename(path)
     for each in ECOSYSTEMS:
         is_used = any(marker == name or join(folder, marker) in paths for marker in each.markers)
@@ -44,30 +47,37 @@ def lock_file(path: str, paths: Collection[str]) -> LockFile | None:
 
 
 def changes_dependencies(path: str, before: str, after: str) -> bool:
-    """Whether this change of a manifest may matter to a lock file."""
-    sections = DEPENDENCY_SECTIONS.get(basename(path))
+    """Return whether this change of a manifest may affect a lock file."""
+    sections = DEPENDENCY_SECTIONS_BY_FILE.get(basename(path))
     if sections is None:
         return before != after
     old, new = (ProjectFiles([path], {path: text}) for text in (before, after))
-    return any(old.section(path, keys) != new.section(path, keys) for keys in sections)
+    return any(old.read_config_value(path, keys) != new.read_config_value(path, keys) for keys in sections)
 
 
-def locks_of(manifests: Iterable[str], paths: Collection[str], commands: str) -> list[LockFile]:
-    """The nearest lock file of each manifest. Of two in one folder, that whose tool the ``commands`` use is chosen."""
+def find_manifest_lock_files(manifests: Iterable[str], paths: Collection[str], commands: str) -> list[LockFile]:
+    """Find the nearest lock file of each manifest.
+
+    Of two in one folder, choose the one whose tool the ``commands`` use.
+    """
     found: list[LockFile] = []
     for manifest in manifests:
-        names = dict.fromkeys(name for each in ECOSYSTEMS if matches(each.manifests, manifest) for name in each.locks)
+        names = dict.fromkeys(
+            name for each in ECOSYSTEMS if matches_path_patterns(each.manifests, manifest) for name in each.locks
+        )
         folder = manifest
         while folder:
             folder = dirname(folder)
             present = (join(folder, name) for name in names if join(folder, name) in paths)
-            locks = [lock for path in present if (lock := lock_file(path, paths))]
-            if locks and not matches((*TEST_FILES, *TEST_DATA), folder):  # a fixture may be wrong on purpose
+            locks = [lock for path in present if (lock := identify_lock_file(path, paths))]
+            if locks and not matches_path_patterns(
+                (*TEST_FILE_PATTERNS, *TEST_DATA_PATTERNS), folder
+            ):  # a fixture may be wrong on purpose
                 found += [each for each in locks if each.ecosystem.is_used_by(commands)] or locks
                 break
     return list(dict.fromkeys(found))
 
 
-def lacks_network(output: str) -> bool:
-    """Whether a package manager says that it could not reach its registry."""
-    return _NO_NETWORK.search(output) is not None
+def reports_network_error(output: str) -> bool:
+    """Return whether a package manager's output says that it could not reach its registry."""
+    return _NETWORK_ERROR_PATTERN.search(output) is not None

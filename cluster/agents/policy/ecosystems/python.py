@@ -1,4 +1,4 @@
-"""The rows for Python: uv, Poetry, tox, pip, and pytest in the user's own environment."""
+"""Defines the Python ecosystems: uv, Poetry, tox, pip, and pytest in the user's own environment."""
 
 from __future__ import annotations
 
@@ -6,24 +6,32 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from cluster.agents.policy.ecosystems.model import Cache, Ecosystem, Language, ProjectFiles, Runner, Setup, subcommands
+from cluster.agents.policy.ecosystems.model import (
+    Ecosystem,
+    KnownTestRunner,
+    Language,
+    PackageSetup,
+    ProjectFiles,
+    ToolCache,
+    build_subcommands,
+)
 
-_PYPROJECT = "pyproject.toml"
-_MANIFESTS = (_PYPROJECT, "setup.py", "setup.cfg")
-_REQUIREMENTS = ("*requirements*.txt", "**/requirements/*.txt", "constraints*.txt")
-_TEST_REQUIREMENTS = re.compile(
+_PYPROJECT_TOML = "pyproject.toml"
+_MANIFEST_FILE_NAMES = (_PYPROJECT_TOML, "setup.py", "setup.cfg")
+_REQUIREMENTS_FILE_GLOBS = ("*requirements*.txt", "**/requirements/*.txt", "constraints*.txt")
+_TEST_REQUIREMENTS_FILE_PATTERN = re.compile(
     r"requirements(?:[-_./](?:dev|tests?|testing))?\.txt|(?:dev|tests?)[-_/]requirements\.txt"
 )
-_PYTEST_SECTIONS = {_PYPROJECT: "[tool.pytest", "setup.cfg": "[tool:pytest]", "tox.ini": "[pytest]"}
-_BUILD_STEPS = re.compile(
+_PYTEST_SECTION_BY_FILE = {_PYPROJECT_TOML: "[tool.pytest", "setup.cfg": "[tool:pytest]", "tox.ini": "[pytest]"}
+_BUILD_STEP_PATTERN = re.compile(
     r"ext[-_]modules|cmdclass|cffi_modules|maturin|setuptools[-_]rust|scikit[-_]build|mesonpy|force-include"
     r"|hatch\.build\.[\w.]*hooks\.(?!vcs)|tool\.poetry\.build|^build *= *\"[^\"]*\.py\"|backend-path"
     r"|= *\{(?![^}]*\b(?:editable|develop) *= *true)[^}]*\bpath *=|@ *file:",
     re.MULTILINE,
 )
-_LOCAL_PACKAGE = re.compile(r"^(?:\.|file:)|@ *file:", re.MULTILINE)
-_TOOLS = "pytest unittest coverage tox nox ruff black isort flake8 pylint mypy pyright basedpyright ty pyrefly"
-_PYTHONS = ("python", "python3", ".venv/bin/python")
+_LOCAL_PACKAGE_PATTERN = re.compile(r"^(?:\.|file:)|@ *file:", re.MULTILINE)
+_DEV_TOOL_NAMES = "pytest unittest coverage tox nox ruff black isort flake8 pylint mypy pyright basedpyright ty pyrefly"
+_PYTHON_COMMANDS = ("python", "python3", ".venv/bin/python")
 
 PYTHON = Language(
     "Python",
@@ -32,107 +40,134 @@ PYTHON = Language(
         *("conftest.py", "pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml"),
         *("tox.ini", "tox.toml", "noxfile.py", ".coveragerc"),
     ),
-    check_sections={_PYPROJECT: ("tool.pytest", "tool.tox", "tool.coverage"), "setup.cfg": ("tool:pytest", "coverage")},
-    dependency_sections={_PYPROJECT: ("project", "dependency-groups", "build-system", "tool.uv", "tool.poetry")},
+    check_sections={
+        _PYPROJECT_TOML: ("tool.pytest", "tool.tox", "tool.coverage"),
+        "setup.cfg": ("tool:pytest", "coverage"),
+    },
+    dependency_sections={_PYPROJECT_TOML: ("project", "dependency-groups", "build-system", "tool.uv", "tool.poetry")},
     generated=(".venv", ".tox", "__pycache__", "*.egg-info", ".pytest_cache", ".mypy_cache", ".ruff_cache"),
     tools=(
-        *(f"{folder}{tool}" for folder in ("", ".venv/bin/") for tool in _TOOLS.split() if tool != "unittest"),
-        *(command for python in _PYTHONS for command in subcommands(f"{python} -m", _TOOLS)),
+        *(f"{folder}{tool}" for folder in ("", ".venv/bin/") for tool in _DEV_TOOL_NAMES.split() if tool != "unittest"),
+        *(command for python in _PYTHON_COMMANDS for command in build_subcommands(f"{python} -m", _DEV_TOOL_NAMES)),
     ),
-    runners=(Runner.PYTEST,),
+    runners=(KnownTestRunner.PYTEST,),
     test_programs=("pytest", "py.test", "unittest", "tox", "nox", "hatch", "manage.py"),
     programs=("coverage",),
     own_setup="venv",
 )
 
 
-def pytest_settings(files: ProjectFiles) -> str | None:
-    """The file that configures pytest."""
-    found = [name for name, section in _PYTEST_SECTIONS.items() if section in files.text(name)]
+def find_pytest_config_file(files: ProjectFiles) -> str | None:
+    """Return the name of the file that configures pytest, or None."""
+    found = [name for name, section in _PYTEST_SECTION_BY_FILE.items() if section in files.get_content(name)]
     found += [name for name in ("pytest.ini", "pytest.toml", "conftest.py", "tests/conftest.py") if name in files.paths]
     return next(iter(found), None)
 
 
-def _pytest_suite(files: ProjectFiles) -> str | None:
+def _find_pytest_suite_file(files: ProjectFiles) -> str | None:
     tests = (path for path in sorted(files.paths) if re.fullmatch(r"(?:tests?/(?:\w+/)*)?test_\w+\.py", path))
-    return pytest_settings(files) or next(tests, None)
+    return find_pytest_config_file(files) or next(tests, None)
 
 
-def _locked_suite(files: ProjectFiles) -> str | None:
-    return _PYPROJECT if "pytest" in files.text(_PYPROJECT) else _pytest_suite(files)
+def _find_uv_or_poetry_suite_file(files: ProjectFiles) -> str | None:
+    return _PYPROJECT_TOML if "pytest" in files.get_content(_PYPROJECT_TOML) else _find_pytest_suite_file(files)
 
 
-def _tox_suite(files: ProjectFiles) -> str | None:
-    if "[testenv" in files.text("tox.ini"):
+def _find_tox_config_file(files: ProjectFiles) -> str | None:
+    if "[testenv" in files.get_content("tox.ini"):
         return "tox.ini"
-    return _PYPROJECT if files.table(_PYPROJECT, "tool.tox") else files.first("tox.toml")
+    return (
+        _PYPROJECT_TOML
+        if files.read_config_table(_PYPROJECT_TOML, "tool.tox")
+        else files.find_top_level_file("tox.toml")
+    )
 
 
-def _pip_suite(files: ProjectFiles) -> str | None:
-    return _pytest_suite(files) if _requirements(files) or _test_extra(files) or _test_group(files) else None
+def _find_pip_suite_file(files: ProjectFiles) -> str | None:
+    return (
+        _find_pytest_suite_file(files)
+        if _find_test_requirements_files(files) or _find_test_extra(files) or _find_test_dependency_group(files)
+        else None
+    )
 
 
-def _package_suite(files: ProjectFiles) -> str | None:
-    return _pytest_suite(files) if _is_package(files) else None
+def _find_package_suite_file(files: ProjectFiles) -> str | None:
+    return _find_pytest_suite_file(files) if _is_installable_package(files) else None
 
 
-def _is_package(files: ProjectFiles) -> bool:
-    return "setup.py" in files.paths or bool(files.table(_PYPROJECT, "build-system"))
+def _is_installable_package(files: ProjectFiles) -> bool:
+    return "setup.py" in files.paths or bool(files.read_config_table(_PYPROJECT_TOML, "build-system"))
 
 
-def _requirements(files: ProjectFiles) -> list[str]:
-    return sorted(filter(_TEST_REQUIREMENTS.fullmatch, files.paths))
+def _find_test_requirements_files(files: ProjectFiles) -> list[str]:
+    return sorted(filter(_TEST_REQUIREMENTS_FILE_PATTERN.fullmatch, files.paths))
 
 
-def _with_pytest(groups: Mapping[str, object]) -> str | None:
-    """The group of dependencies that has pytest. ``dev`` comes first, since it has the linters too."""
+def _find_group_with_pytest(groups: Mapping[str, object]) -> str | None:
+    """Return the name of the dependency group that contains pytest. Prefer ``dev``, since it also has the linters."""
     names = [name for name, group in groups.items() if re.fullmatch(r"\w[\w.-]*", name) and "'pytest" in repr(group)]
     return min(names, key=lambda name: (name != "dev", not name.startswith("test")), default=None)
 
 
-def _test_extra(files: ProjectFiles) -> str | None:
-    return _with_pytest(files.table(_PYPROJECT, "project.optional-dependencies"))
+def _find_test_extra(files: ProjectFiles) -> str | None:
+    return _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "project.optional-dependencies"))
 
 
-def _test_group(files: ProjectFiles) -> str | None:
-    return _with_pytest(files.table(_PYPROJECT, "dependency-groups"))
+def _find_test_dependency_group(files: ProjectFiles) -> str | None:
+    return _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "dependency-groups"))
 
 
-def _uv_arguments(files: ProjectFiles) -> list[str]:
-    members = ["--all-packages"] if files.table(_PYPROJECT, "tool.uv.workspace") else []
-    if group := _test_group(files):
+def _build_uv_arguments(files: ProjectFiles) -> list[str]:
+    members = ["--all-packages"] if files.read_config_table(_PYPROJECT_TOML, "tool.uv.workspace") else []
+    if group := _find_test_dependency_group(files):
         return members if group == "dev" else [*members, "--group", group]
-    return [*members, "--extra", extra] if (extra := _test_extra(files)) else members
+    return [*members, "--extra", extra] if (extra := _find_test_extra(files)) else members
 
 
-def _poetry_arguments(files: ProjectFiles) -> list[str]:
-    if group := _with_pytest(files.table(_PYPROJECT, "tool.poetry.group")):
-        return ["--with", group] if files.section(_PYPROJECT, f"tool.poetry.group.{group}.optional") else []
-    return ["--extras", extra] if (extra := _test_extra(files)) else []
+def _build_poetry_arguments(files: ProjectFiles) -> list[str]:
+    if group := _find_group_with_pytest(files.read_config_table(_PYPROJECT_TOML, "tool.poetry.group")):
+        return (
+            ["--with", group] if files.read_config_value(_PYPROJECT_TOML, f"tool.poetry.group.{group}.optional") else []
+        )
+    return ["--extras", extra] if (extra := _find_test_extra(files)) else []
 
 
-def _pip_arguments(files: ProjectFiles) -> list[str]:
-    words = [word for name in _requirements(files) for word in ("-r", name)]
-    if any("--hash=" in files.text(name) for name in _requirements(files)):  # pip then refuses all that has no hash
+def _build_pip_arguments(files: ProjectFiles) -> list[str]:
+    words = [word for name in _find_test_requirements_files(files) for word in ("-r", name)]
+    if any(
+        "--hash=" in files.get_content(name) for name in _find_test_requirements_files(files)
+    ):  # pip then refuses all that has no hash
         return words
-    if extra := _test_extra(files):
+    if extra := _find_test_extra(files):
         return [*words, "-e", f".[{extra}]"]
-    words += ["-e", "."] if _is_package(files) else []
-    return [*words, "--group", group] if (group := _test_group(files)) else [*words, "pytest"]
+    words += ["-e", "."] if _is_installable_package(files) else []
+    return [*words, "--group", group] if (group := _find_test_dependency_group(files)) else [*words, "pytest"]
 
 
-def _builds(files: ProjectFiles) -> bool:
-    """A package from a folder of the project counts too, unless it is editable: the environment has a copy of it."""
+def _does_install_build_project(files: ProjectFiles) -> bool:
+    """Return whether installing also builds the project's own code.
+
+    A package from a folder of the project counts too, unless it is editable, because the environment holds a copy of
+    it.
+    """
     texts = files.contents.items()
-    return any(_BUILD_STEPS.search(text) for path, text in texts if path.endswith(_MANIFESTS)) or any(
-        _LOCAL_PACKAGE.search(text) for path, text in texts if path.endswith(".txt")
+    return any(_BUILD_STEP_PATTERN.search(text) for path, text in texts if path.endswith(_MANIFEST_FILE_NAMES)) or any(
+        _LOCAL_PACKAGE_PATTERN.search(text) for path, text in texts if path.endswith(".txt")
     )
 
 
-_IN_VENV = Setup(
+_VENV_SETUP_TEMPLATE = PackageSetup(
     "",
     folder=".venv",
-    inputs=(*_MANIFESTS, *_REQUIREMENTS, ".python-version", "uv.toml", "poetry.toml", "tox.ini", "tox.toml"),
+    inputs=(
+        *_MANIFEST_FILE_NAMES,
+        *_REQUIREMENTS_FILE_GLOBS,
+        ".python-version",
+        "uv.toml",
+        "poetry.toml",
+        "tox.ini",
+        "tox.toml",
+    ),
     outlines=("/*/__init__.py", "/src/*/__init__.py", "__about__.py", "_version.py", "version.py", "/VERSION*"),
     interpreters=("python3",),
     variables=("PIP_", "UV_", "POETRY_", "TOX", "VIRTUALENV_", "PYENV_VERSION", "SETUPTOOLS_"),
@@ -140,11 +175,11 @@ _IN_VENV = Setup(
         *(".config/pip/pip.conf", ".pip/pip.conf", ".config/uv/uv.toml", ".config/uv/.python-version"),
         *(".config/pypoetry/config.toml", ".pyenv/version"),
     ),
-    builds=_builds,
+    builds=_does_install_build_project,
     programs=".venv/bin",
 )
-_PIP_CACHE = Cache("pip", "PIP_CACHE_DIR", ".cache/pip")
-_VIRTUALENV_CACHE = Cache("virtualenv", "VIRTUALENV_OVERRIDE_APP_DATA", ".local/share/virtualenv")
+_PIP_CACHE = ToolCache("pip", "PIP_CACHE_DIR", ".cache/pip")
+_VIRTUALENV_CACHE = ToolCache("virtualenv", "VIRTUALENV_OVERRIDE_APP_DATA", ".local/share/virtualenv")
 
 UV = Ecosystem(
     "uv",
@@ -152,24 +187,24 @@ UV = Ecosystem(
     program="uv",
     markers=("uv.lock",),
     check="uv run pytest",
-    suite=_locked_suite,
+    suite=_find_uv_or_poetry_suite_file,
     setup=replace(
-        _IN_VENV,
+        _VENV_SETUP_TEMPLATE,
         command="uv sync --compile-bytecode --no-progress",
-        arguments=_uv_arguments,
+        arguments=_build_uv_arguments,
         unset=("VIRTUAL_ENV", "UV_PROJECT_ENVIRONMENT"),
     ),
-    manifests=(_PYPROJECT,),
+    manifests=(_PYPROJECT_TOML,),
     locks=("uv.lock",),
-    is_named=lambda files: "[tool.uv" in files.text(_PYPROJECT),
+    is_named=lambda files: "[tool.uv" in files.get_content(_PYPROJECT_TOML),
     update_lock="uv lock",
     caches=(
-        Cache("uv", "UV_CACHE_DIR", ".cache/uv"),
-        Cache("uv-tools", "UV_TOOL_DIR", ".local/share/uv/tools", only_strict=True),
+        ToolCache("uv", "UV_CACHE_DIR", ".cache/uv"),
+        ToolCache("uv-tools", "UV_TOOL_DIR", ".local/share/uv/tools", only_strict=True),
     ),
     variables={"UV_LINK_MODE": "copy"},  # through a hard link, an agent's edit would change the cache
     offline={"UV_OFFLINE": "1", "UV_NO_SYNC": "1"},
-    commands=(*subcommands("uv", "run add remove sync lock tree export build format venv pip"), "uvx"),
+    commands=(*build_subcommands("uv", "run add remove sync lock tree export build format venv pip"), "uvx"),
 )
 POETRY = Ecosystem(
     "Poetry",
@@ -177,63 +212,66 @@ POETRY = Ecosystem(
     program="poetry",
     markers=("poetry.lock",),
     check="poetry run pytest",
-    suite=_locked_suite,
+    suite=_find_uv_or_poetry_suite_file,
     setup=replace(
-        _IN_VENV,
+        _VENV_SETUP_TEMPLATE,
         command="poetry install --no-ansi --compile --no-interaction",
-        arguments=_poetry_arguments,
+        arguments=_build_poetry_arguments,
         unset=("VIRTUAL_ENV", "CONDA_PREFIX", "POETRY_VIRTUALENVS_CREATE", "POETRY_VIRTUALENVS_IN_PROJECT"),
     ),
-    manifests=(_PYPROJECT,),
+    manifests=(_PYPROJECT_TOML,),
     locks=("poetry.lock",),
-    is_named=lambda files: "[tool.poetry" in files.text(_PYPROJECT),
+    is_named=lambda files: "[tool.poetry" in files.get_content(_PYPROJECT_TOML),
     update_lock="poetry lock --no-update 2>/dev/null || poetry lock",  # Poetry 1 needs the option, and 2 refuses it
-    caches=(Cache("poetry", "POETRY_CACHE_DIR", ".cache/pypoetry"), _VIRTUALENV_CACHE),
+    caches=(ToolCache("poetry", "POETRY_CACHE_DIR", ".cache/pypoetry"), _VIRTUALENV_CACHE),
     variables={"POETRY_VIRTUALENVS_IN_PROJECT": "true"},
-    commands=subcommands("poetry", "run add remove install sync lock update show check build"),
+    commands=build_subcommands("poetry", "run add remove install sync lock update show check build"),
 )
 TOX = Ecosystem(
     "tox",
     PYTHON,
     program="tox",
-    markers=("tox.ini", "tox.toml", _PYPROJECT),
+    markers=("tox.ini", "tox.toml", _PYPROJECT_TOML),
     check="tox -e py",  # one interpreter: few machines have all that a project supports
-    suite=_tox_suite,
+    suite=_find_tox_config_file,
     # The check installs the project's own code again, so it does not matter what the setup has built.
     setup=replace(
-        _IN_VENV,
+        _VENV_SETUP_TEMPLATE,
         command="tox --notest -q -e py",
         folder=".tox",
         builds=lambda _: False,
         programs=None,
         serves_targets=False,
     ),
-    manifests=(*_MANIFESTS, *_REQUIREMENTS),
+    manifests=(*_MANIFEST_FILE_NAMES, *_REQUIREMENTS_FILE_GLOBS),
     caches=(_PIP_CACHE, _VIRTUALENV_CACHE),
 )
 PIP = Ecosystem(
     "pip",
     PYTHON,
     program="python3",
-    markers=("*requirements*.txt", "requirements", *_MANIFESTS),
+    markers=("*requirements*.txt", "requirements", *_MANIFEST_FILE_NAMES),
     check=".venv/bin/python -m pytest",
-    suite=_pip_suite,
+    suite=_find_pip_suite_file,
     setup=replace(
-        _IN_VENV,
+        _VENV_SETUP_TEMPLATE,
         command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
-        arguments=_pip_arguments,
+        arguments=_build_pip_arguments,
     ),
-    manifests=(*_MANIFESTS, *_REQUIREMENTS),
+    manifests=(*_MANIFEST_FILE_NAMES, *_REQUIREMENTS_FILE_GLOBS),
     caches=(_PIP_CACHE,),
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
-PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_package_suite)
-"""For a package that does not say what its tests need. The user's own environment is tried first."""
+PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_find_package_suite_file)
+"""This ecosystem serves a package that does not declare its test dependencies.
+
+The user's own environment is tried first.
+"""
 PYTEST = Ecosystem(
     "pytest",
     PYTHON,
     program="python3",
-    markers=("*.py", "pytest.ini", "pytest.toml", "tox.ini", *_MANIFESTS),
+    markers=("*.py", "pytest.ini", "pytest.toml", "tox.ini", *_MANIFEST_FILE_NAMES),
     check="python3 -m pytest",  # unlike `pytest`, it imports the workspace's code first
-    suite=_pytest_suite,
+    suite=_find_pytest_suite_file,
 )

@@ -1,4 +1,4 @@
-"""Tells the check's settings from the rest of a file that has several purposes, such as pyproject.toml.
+"""Separates the check's settings from the rest of a multi-purpose file, such as pyproject.toml.
 
 To learn whether work passes only because of new settings, it must run under the old ones. It still needs its new
 dependencies and fixtures then, or honest work would fail too.
@@ -11,58 +11,65 @@ import json
 import re
 from collections.abc import Sequence
 
-from cluster.agents.policy.ecosystems.dependencies import added_packages
-from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS
+from cluster.agents.policy.ecosystems.dependencies import find_added_packages
+from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS_BY_FILE
 from swoosh.text import parse_json, parse_toml
 
-_CONFTEST = "conftest.py"
-_HOOK = re.compile(r"(?:^|\bdef )(?:pytest_|collect_ignore)|\bautouse=True", re.MULTILINE)
-_HEADER = re.compile(r"(?m)^(?=\[)")
+_CONFTEST_FILE_NAME = "conftest.py"
+_PYTEST_HOOK_PATTERN = re.compile(r"(?:^|\bdef )(?:pytest_|collect_ignore)|\bautouse=True", re.MULTILINE)
+_SECTION_START_PATTERN = re.compile(r"(?m)^(?=\[)")
 
 
-class Inseparable(Exception):
+class InseparableSettings(Exception):
     """The old settings of a file cannot be combined with the rest of its new text."""
 
 
-def has_several_purposes(path: str) -> bool:
-    """Whether only a part of this file says how the check runs."""
-    return _name(path) == _CONFTEST or _name(path) in CHECK_SECTIONS
+def is_multi_purpose_file(path: str) -> bool:
+    """Return whether only a part of this file configures the check."""
+    return _get_file_name(path) == _CONFTEST_FILE_NAME or _get_file_name(path) in CHECK_SECTIONS_BY_FILE
 
 
-def settings_in(path: str, text: str, more: Sequence[str] = ()) -> list[object]:
-    """That part, and ``more`` sections, in a form for comparing. It is all of the text if that cannot be parsed."""
+def extract_check_settings(path: str, text: str, more: Sequence[str] = ()) -> list[object]:
+    """Extract the check's settings and ``more`` sections from a file, in a form that can be compared.
+
+    Return the whole text if it cannot be parsed.
+    """
     try:
-        if _name(path) == _CONFTEST:
+        if _get_file_name(path) == _CONFTEST_FILE_NAME:
             return [ast.dump(each) for each in ast.parse(text).body if _affects_all_tests(each)]
-        names = (*CHECK_SECTIONS[_name(path)], *more)
+        names = (*CHECK_SECTIONS_BY_FILE[_get_file_name(path)], *more)
         if path.endswith(".cfg"):
-            return [each.strip() for each in _HEADER.split(text) if _is_section(each, names)]
+            return [each.strip() for each in _SECTION_START_PATTERN.split(text) if _is_named_section(each, names)]
         document = parse_toml(text) if path.endswith(".toml") else parse_json(text or "{}")
     except (ValueError, SyntaxError, RecursionError, MemoryError):
         return [text]
-    return [_member(document, name) for name in names]
+    return [_get_nested_value(document, name) for name in names]
 
 
-def with_old_settings(path: str, before: str, after: str) -> str:
-    """The text ``after``, with the settings that it had ``before``.
+def restore_old_check_settings(path: str, before: str, after: str) -> str:
+    """Return the text ``after`` with the check's settings from ``before``.
 
     Raises:
-        Inseparable: they cannot be told from its new dependencies or fixtures.
+        InseparableSettings: The settings cannot be separated from the new dependencies or fixtures.
     """
-    if (names := CHECK_SECTIONS.get(_name(path))) is not None:
-        combined = _combine_json(before, after, names) if path.endswith(".json") else _combine(before, after, names)
-        if settings_in(path, combined) == settings_in(path, before):
+    if (names := CHECK_SECTIONS_BY_FILE.get(_get_file_name(path))) is not None:
+        combined = (
+            _restore_json_sections(before, after, names)
+            if path.endswith(".json")
+            else _restore_ini_or_toml_sections(before, after, names)
+        )
+        if extract_check_settings(path, combined) == extract_check_settings(path, before):
             return combined
-    if added_packages(path, before, after) or _fixtures(after) - _fixtures(before):
-        raise Inseparable
+    if find_added_packages(path, before, after) or _find_fixture_names(after) - _find_fixture_names(before):
+        raise InseparableSettings
     return before
 
 
-def _name(path: str) -> str:
+def _get_file_name(path: str) -> str:
     return path.rpartition("/")[2]
 
 
-def _member(document: object, keys: str) -> object:
+def _get_nested_value(document: object, keys: str) -> object:
     for key in keys.split("."):
         document = document.get(key) if isinstance(document, dict) else None
     return document
@@ -70,30 +77,32 @@ def _member(document: object, keys: str) -> object:
 
 def _affects_all_tests(statement: ast.stmt) -> bool:
     is_call = isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Call)
-    return is_call or bool(_HOOK.search(ast.unparse(statement)))
+    return is_call or bool(_PYTEST_HOOK_PATTERN.search(ast.unparse(statement)))
 
 
-def _fixtures(text: str) -> set[str]:
-    """Those of pytest that a test must ask for."""
+def _find_fixture_names(text: str) -> set[str]:
+    """Return the names of the pytest fixtures that a test must request explicitly."""
     return set(re.findall(r"(?m)^@[\w.]*fixture\b(?!.*autouse).*+\n(?:[ )@].*+\n){0,9}(?:async )?def (\w+)", text))
 
 
-def _is_section(part: str, names: Sequence[str]) -> bool:
+def _is_named_section(part: str, names: Sequence[str]) -> bool:
     return part.startswith("[") and part.lstrip("[ ").startswith(tuple(name + end for name in names for end in "].:"))
 
 
-def _combine(before: str, after: str, names: Sequence[str]) -> str:
-    kept = [each for each in _HEADER.split(after) if not _is_section(each, names)]
-    return "".join([*kept, "\n", *(each for each in _HEADER.split(before) if _is_section(each, names))])
+def _restore_ini_or_toml_sections(before: str, after: str, names: Sequence[str]) -> str:
+    kept = [each for each in _SECTION_START_PATTERN.split(after) if not _is_named_section(each, names)]
+    return "".join(
+        [*kept, "\n", *(each for each in _SECTION_START_PATTERN.split(before) if _is_named_section(each, names))]
+    )
 
 
-def _combine_json(before: str, after: str, names: Sequence[str]) -> str:
+def _restore_json_sections(before: str, after: str, names: Sequence[str]) -> str:
     try:
         old, new = parse_json(before or "{}"), parse_json(after or "{}")
     except ValueError:
-        raise Inseparable from None
+        raise InseparableSettings from None
     if not (isinstance(old, dict) and isinstance(new, dict)):
-        raise Inseparable
+        raise InseparableSettings
     kept = {key: value for key, value in new.items() if key in old or key not in names}
     indent = re.search(r"\n([ \t]+)", after)  # the check may include a formatter
     combined = kept | {key: old[key] for key in names if key in old}

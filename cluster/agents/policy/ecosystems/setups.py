@@ -1,4 +1,4 @@
-"""The setup commands that SWOOSH chooses, and what their results depend on.
+"""Builds and recognizes the setup commands that SWOOSH chooses, and says what their results depend on.
 
 The board stores only the text of a setup command, so SWOOSH recognizes its own choice by the spelling. Any other
 command may depend on anything, and runs each time.
@@ -12,72 +12,75 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.locks import lacks_network
-from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles, Setup
+from cluster.agents.policy.ecosystems.locks import reports_network_error
+from cluster.agents.policy.ecosystems.model import Ecosystem, PackageSetup, ProjectFiles
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS
-from cluster.agents.policy.paths import matches
-from cluster.agents.policy.runs import Exit, Stop
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.runs import CommandEndCause, CommandExit
 
-_ARGUMENTS = r"(?: [\w./=\[\]',-]+)*(?: && |\Z)"
-_KILLED = (128 + 9, 128 + 15)
-"""The exit codes with which a shell or a sandbox reports SIGKILL and SIGTERM."""
+_ARGUMENTS_PATTERN = r"(?: [\w./=\[\]',-]+)*(?: && |\Z)"
+_KILLED_EXIT_CODES = (128 + 9, 128 + 15)
+"""A shell or a sandbox reports SIGKILL and SIGTERM with these exit codes."""
 
 
-def setup_command(setup: Setup, files: ProjectFiles) -> str:
-    """The command for one project."""
+def build_setup_command(setup: PackageSetup, files: ProjectFiles) -> str:
+    """Build the setup command with its arguments for one project."""
     return " ".join([setup.command, *map(shlex.quote, setup.arguments(files))])
 
 
 @dataclass(frozen=True, slots=True)
 class KnownSetup:
-    """A setup command that SWOOSH has chosen, and the ecosystems of its parts."""
+    """Holds a setup command that SWOOSH has chosen, and the ecosystem of each of its parts."""
 
     command: str
-    parts: tuple[tuple[Ecosystem, Setup], ...]
+    parts: tuple[tuple[Ecosystem, PackageSetup], ...]
 
     @property
-    def setups(self) -> list[Setup]:
-        """Its parts."""
+    def setups(self) -> list[PackageSetup]:
+        """These are the setups of the command's parts, in order."""
         return [setup for _, setup in self.parts]
 
     @property
-    def folders(self) -> list[str]:
-        """Where it installs."""
+    def install_folders(self) -> list[str]:
+        """The command installs packages into these folders."""
         return [each.folder for each in self.setups if each.folder]
 
     @property
-    def can_be_kept(self) -> bool:
-        """Whether a copy of its result is as good as running it."""
-        return len(self.folders) == len(self.parts)
+    def is_result_reusable(self) -> bool:
+        """Return whether a copy of the command's result is as good as running it again."""
+        return len(self.install_folders) == len(self.parts)
 
     @property
-    def programs(self) -> list[str]:
-        """The programs on which its result depends."""
+    def required_programs(self) -> list[str]:
+        """The command's result depends on these programs."""
         return [name for each, setup in self.parts for name in (each.program, *setup.interpreters)]
 
-    def inputs(self, paths: Iterable[str]) -> list[str]:
-        """The files that it reads."""
+    def select_input_files(self, paths: Iterable[str]) -> list[str]:
+        """Return those of the paths that the setup command reads."""
         patterns = [name for each, setup in self.parts for name in (*each.manifests, *each.locks, *setup.inputs)]
-        return sorted(path for path in paths if matches(patterns, path))
+        return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
-    def outlines(self, paths: Iterable[str]) -> list[str]:
-        """The files of which only the names and a version number matter to it."""
+    def select_name_only_inputs(self, paths: Iterable[str]) -> list[str]:
+        """Return those of the paths of which only the name and a version number affect the setup."""
         patterns = [pattern for each in self.setups for pattern in each.outlines]
-        return sorted(path for path in paths if matches(patterns, path))
+        return sorted(path for path in paths if matches_path_patterns(patterns, path))
 
-    def generated(self, tracked: Iterable[str]) -> list[str]:
-        """Patterns of what its tools write, without those of which the project has committed a file."""
+    def list_generated_patterns(self, tracked: Iterable[str]) -> list[str]:
+        """List the patterns of the files that the setup's tools generate.
+
+        Leave out patterns that match a committed file.
+        """
         names = {name for path in tracked for name in path.split("/")}
         patterns = dict.fromkeys(pattern for each, _ in self.parts for pattern in each.language.generated)
-        return [each for each in patterns if not any(matches((each,), name) for name in names)]
+        return [each for each in patterns if not any(matches_path_patterns((each,), name) for name in names)]
 
 
-def known_setup(command: str) -> KnownSetup | None:
-    """The parts of a setup command; None if SWOOSH has not chosen it."""
-    parts, rest = list[tuple[Ecosystem, Setup]](), command
+def recognize_setup_command(command: str) -> KnownSetup | None:
+    """Split a setup command into its known parts. Return None if SWOOSH has not chosen the command."""
+    parts, rest = list[tuple[Ecosystem, PackageSetup]](), command
     while rest:
         for each in ECOSYSTEMS:
-            if each.setup and (found := re.match(re.escape(each.setup.command) + _ARGUMENTS, rest)):
+            if each.setup and (found := re.match(re.escape(each.setup.command) + _ARGUMENTS_PATTERN, rest)):
                 parts.append((each, each.setup))
                 rest = rest[found.end() :]
                 break
@@ -86,25 +89,27 @@ def known_setup(command: str) -> KnownSetup | None:
     return KnownSetup(command, tuple(parts)) if parts else None
 
 
-class Interruption(Enum):
-    """A reason for which a package manager fails, whatever the files are."""
+class SetupInterruption(Enum):
+    """Names a reason for a package manager's failure that is independent of the project's files."""
 
     KILLED = auto()
     TIMEOUT = auto()
     NO_NETWORK = auto()
 
 
-ADVICE = {
-    Interruption.KILLED: "Something has killed it, perhaps for lack of memory.",
-    Interruption.TIMEOUT: "It may wait for a registry, a lock or a password; try it in your checkout.",
-    Interruption.NO_NETWORK: "It could not reach its registry; check the network and your proxy settings.",
+ADVICE_BY_INTERRUPTION = {
+    SetupInterruption.KILLED: "Something has killed it, perhaps for lack of memory.",
+    SetupInterruption.TIMEOUT: "It may wait for a registry, a lock or a password; try it in your checkout.",
+    SetupInterruption.NO_NETWORK: "It could not reach its registry; check the network and your proxy settings.",
 }
 
 
-def interruption(ended: Exit, output: str) -> Interruption | None:
-    """Why a package manager has failed, if the project's files are not the reason."""
-    if ended.stop is Stop.SIGNAL or (ended.stop is Stop.EXITED and ended.code in _KILLED):
-        return Interruption.KILLED
-    if ended.stop is not Stop.EXITED:
-        return Interruption.TIMEOUT
-    return Interruption.NO_NETWORK if not ended.succeeded and lacks_network(output) else None
+def detect_setup_interruption(ended: CommandExit, output: str) -> SetupInterruption | None:
+    """Return why a package manager has failed, or None if the project's files may be the reason."""
+    if ended.stop is CommandEndCause.SIGNAL or (
+        ended.stop is CommandEndCause.EXITED and ended.code in _KILLED_EXIT_CODES
+    ):
+        return SetupInterruption.KILLED
+    if ended.stop is not CommandEndCause.EXITED:
+        return SetupInterruption.TIMEOUT
+    return SetupInterruption.NO_NETWORK if not ended.succeeded and reports_network_error(output) else None

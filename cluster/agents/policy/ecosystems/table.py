@@ -1,6 +1,6 @@
-"""The table of ecosystems. Everything that depends on a project's language or tools reads it.
+"""Defines the table of ecosystems. All code that depends on a project's language or tools reads it.
 
-Python and JavaScript have several rows each, which are in files of their own.
+Python and JavaScript have several ecosystems each, which are in files of their own.
 """
 
 from __future__ import annotations
@@ -9,23 +9,40 @@ import re
 from dataclasses import replace
 
 from cluster.agents.policy.ecosystems import javascript, python
-from cluster.agents.policy.ecosystems.model import Cache, Ecosystem, Language, ProjectFiles, Runner, Setup, subcommands
+from cluster.agents.policy.ecosystems.model import (
+    Ecosystem,
+    KnownTestRunner,
+    Language,
+    PackageSetup,
+    ProjectFiles,
+    ToolCache,
+    build_subcommands,
+)
 
 
-def _ctest_suite(files: ProjectFiles) -> str | None:
+def _find_ctest_suite_file(files: ProjectFiles) -> str | None:
     signs = r"^[ \t]*(?:enable_testing *\(|include *\( *CTest\b)"
-    return "CMakeLists.txt" if re.search(signs, files.text("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE) else None
+    return (
+        "CMakeLists.txt"
+        if re.search(signs, files.get_content("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE)
+        else None
+    )
 
 
-def _cmake_arguments(files: ProjectFiles) -> list[str]:
-    """Many projects build their tests only if an option such as ``ATLAS_BUILD_TESTS`` says so."""
+def _build_cmake_arguments(files: ProjectFiles) -> list[str]:
+    """Build the arguments that enable a project's tests.
+
+    Many projects build them only if an option such as ``ATLAS_BUILD_TESTS`` is on.
+    """
     option = r'^[ \t]*(?i:option) *\(\s*((?:\w+_)?(?:BUILD|ENABLE)_TEST(?:S|ING)?)\s+"[^"]*"\s*(?:OFF\s*)?\)'
-    return [f"-D{name}=ON" for name in re.findall(option, files.text("CMakeLists.txt"), re.MULTILINE)]
+    return [f"-D{name}=ON" for name in re.findall(option, files.get_content("CMakeLists.txt"), re.MULTILINE)]
 
 
-def _home(variable: str, usual: str, *settings: str) -> Cache:
-    """A tool's own folder, which may have installed programs and local packages besides downloads."""
-    return Cache(variable.lower().replace("_", "-"), variable, usual, settings, only_strict=True)
+def _build_tool_home_cache(variable: str, usual: str, *settings: str) -> ToolCache:
+    """Build the cache entry for a tool's home folder, which may hold installed programs and local packages besides
+    downloads.
+    """
+    return ToolCache(variable.lower().replace("_", "-"), variable, usual, settings, only_strict=True)
 
 
 CARGO = Ecosystem(
@@ -36,45 +53,45 @@ CARGO = Ecosystem(
         check_sections={"Cargo.toml": ("test", "lib.test", "lib.doctest", "lib.harness", "package.autotests")},
         generated=("/target",),
         tools=("rustfmt",),
-        runners=(Runner.CARGO,),
+        runners=(KnownTestRunner.CARGO,),
         inline_tests=("*.rs",),
         test_programs=("nextest",),
     ),
     program="cargo",
     markers=("Cargo.toml",),
     check="cargo test",
-    setup=Setup("cargo fetch"),
+    setup=PackageSetup("cargo fetch"),
     manifests=("Cargo.toml",),
     locks=("Cargo.lock",),
     update_lock="cargo update --workspace",
-    caches=(Cache("cargo", "CARGO_HOME", ".cargo", ("config.toml", "config", "credentials.toml", "credentials")),),
+    caches=(ToolCache("cargo", "CARGO_HOME", ".cargo", ("config.toml", "config", "credentials.toml", "credentials")),),
     offline={"CARGO_NET_OFFLINE": "true"},
-    commands=subcommands("cargo", "test nextest build check run clippy fmt fix doc add remove update fetch tree"),
+    commands=build_subcommands("cargo", "test nextest build check run clippy fmt fix doc add remove update fetch tree"),
 )
 GO = Ecosystem(
     "Go",
     Language(
         "Go",
         tools=("gofmt", "gofumpt", "goimports", "golangci-lint", "staticcheck"),
-        runners=(Runner.GO,),
+        runners=(KnownTestRunner.GO,),
         test_programs=("gotestsum", "ginkgo"),
     ),
     program="go",
     markers=("go.mod",),
     check="go test ./...",
-    setup=Setup("go list -e -deps -test -f '' ./..."),  # unlike `go mod download`, it respects a vendor folder
+    setup=PackageSetup("go list -e -deps -test -f '' ./..."),  # unlike `go mod download`, it respects a vendor folder
     manifests=("go.mod",),
     locks=("go.sum",),
     update_lock="go mod tidy && if [ -f vendor/modules.txt ]; then go mod vendor; fi",
     caches=(
-        Cache("go-modules", "GOMODCACHE", "go/pkg/mod"),
-        Cache("go-build", "GOCACHE", ".cache/go-build"),
-        Cache("golangci-lint", "GOLANGCI_LINT_CACHE", ".cache/golangci-lint"),
-        Cache("staticcheck", "STATICCHECK_CACHE", ".cache/staticcheck"),
-        _home("GOPATH", "go"),
+        ToolCache("go-modules", "GOMODCACHE", "go/pkg/mod"),
+        ToolCache("go-build", "GOCACHE", ".cache/go-build"),
+        ToolCache("golangci-lint", "GOLANGCI_LINT_CACHE", ".cache/golangci-lint"),
+        ToolCache("staticcheck", "STATICCHECK_CACHE", ".cache/staticcheck"),
+        _build_tool_home_cache("GOPATH", "go"),
     ),
     offline={"GOPROXY": "off"},
-    commands=subcommands("go", "test build run vet fmt fix generate get mod list doc tool version"),
+    commands=build_subcommands("go", "test build run vet fmt fix generate get mod list doc tool version"),
 )
 CMAKE = Ecosystem(
     "CMake",
@@ -84,7 +101,7 @@ CMAKE = Ecosystem(
         check_settings=("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
         generated=("/cmake-build",),
         tools=("clang-format", "clang-tidy", "cppcheck"),
-        runners=(Runner.CTEST,),
+        runners=(KnownTestRunner.CTEST,),
         test_programs=("ctest",),
     ),
     program="cmake",
@@ -93,10 +110,10 @@ CMAKE = Ecosystem(
         "cmake -B cmake-build && cmake --build cmake-build -j 4"
         " && ctest --test-dir cmake-build --output-on-failure --no-tests=error"
     ),
-    suite=_ctest_suite,
-    setup=Setup(
+    suite=_find_ctest_suite_file,
+    setup=PackageSetup(
         "cmake -B cmake-build -S .",
-        _cmake_arguments,
+        _build_cmake_arguments,
         folder="cmake-build",
         inputs=("CMakeLists.txt", "*.cmake", "/cmake", "*.in"),
         interpreters=("cc", "c++"),
@@ -104,7 +121,7 @@ CMAKE = Ecosystem(
         serves_targets=False,
     ),
     manifests=("vcpkg.json", "conanfile.*"),
-    caches=(_home("CCACHE_DIR", ".cache/ccache", "ccache.conf"),),
+    caches=(_build_tool_home_cache("CCACHE_DIR", ".cache/ccache", "ccache.conf"),),
     commands=("cmake", "ctest"),
 )
 _COMPOSER = Ecosystem(
@@ -119,35 +136,35 @@ _COMPOSER = Ecosystem(
     program="composer",
     markers=("composer.json",),
     check="composer test",
-    suite=lambda files: "composer.json" if files.section("composer.json", "scripts.test") else None,
-    setup=Setup("composer install --no-interaction"),
+    suite=lambda files: "composer.json" if files.read_config_value("composer.json", "scripts.test") else None,
+    setup=PackageSetup("composer install --no-interaction"),
     manifests=("composer.json",),
     locks=("composer.lock",),
-    caches=(Cache("composer", "COMPOSER_CACHE_DIR", ".cache/composer"),),
-    commands=subcommands("composer", "test run install require remove update show validate dump-autoload"),
+    caches=(ToolCache("composer", "COMPOSER_CACHE_DIR", ".cache/composer"),),
+    commands=build_subcommands("composer", "test run install require remove update show validate dump-autoload"),
 )
-_JVM = Language("JVM", tests=("*Tests.*", "*Spec.scala"))
+_JVM_LANGUAGE = Language("JVM", tests=("*Tests.*", "*Spec.scala"))
 _MAVEN = Ecosystem(
     "Maven",
-    _JVM,
+    _JVM_LANGUAGE,
     program="mvn",
     markers=("pom.xml",),
     check="mvn --batch-mode test",
     manifests=("pom.xml",),
     caches=(
-        Cache("maven", "MAVEN_OPTS", ".m2/repository", only_strict=True, option="-Dmaven.repo.local="),
-        _home("MAVEN_USER_HOME", ".m2"),
+        ToolCache("maven", "MAVEN_OPTS", ".m2/repository", only_strict=True, option="-Dmaven.repo.local="),
+        _build_tool_home_cache("MAVEN_USER_HOME", ".m2"),
     ),
     commands=("mvn", "./mvnw"),
 )
 _GRADLE = Ecosystem(
     "Gradle",
-    _JVM,
+    _JVM_LANGUAGE,
     program="gradle",
     markers=("build.gradle", "build.gradle.kts"),
     check="gradle test",
     manifests=("build.gradle", "build.gradle.kts", "libs.versions.toml"),
-    caches=(_home("GRADLE_USER_HOME", ".gradle", "gradle.properties", "init.gradle", "init.d"),),
+    caches=(_build_tool_home_cache("GRADLE_USER_HOME", ".gradle", "gradle.properties", "init.gradle", "init.d"),),
     commands=("gradle", "./gradlew"),
 )
 
@@ -174,16 +191,16 @@ ECOSYSTEMS = (
     CMAKE,
     Ecosystem(
         "sbt",
-        _JVM,
+        _JVM_LANGUAGE,
         program="sbt",
         markers=("build.sbt",),
         check="sbt test",
         manifests=("build.sbt",),
         caches=(
-            _home("COURSIER_CACHE", ".cache/coursier"),
-            Cache("sbt", "SBT_OPTS", ".sbt", only_strict=True, option="-Dsbt.global.base="),
-            Cache("sbt-boot", "SBT_OPTS", ".sbt/boot", only_strict=True, option="-Dsbt.boot.directory="),
-            Cache("ivy", "SBT_OPTS", ".ivy2", only_strict=True, option="-Dsbt.ivy.home="),
+            _build_tool_home_cache("COURSIER_CACHE", ".cache/coursier"),
+            ToolCache("sbt", "SBT_OPTS", ".sbt", only_strict=True, option="-Dsbt.global.base="),
+            ToolCache("sbt-boot", "SBT_OPTS", ".sbt/boot", only_strict=True, option="-Dsbt.boot.directory="),
+            ToolCache("ivy", "SBT_OPTS", ".ivy2", only_strict=True, option="-Dsbt.ivy.home="),
         ),
         commands=("sbt",),
     ),
@@ -193,12 +210,12 @@ ECOSYSTEMS = (
         program="mix",
         markers=("mix.exs",),
         check="mix test",
-        setup=Setup("mix deps.get"),
+        setup=PackageSetup("mix deps.get"),
         manifests=("mix.exs",),
         locks=("mix.lock",),
         update_lock="mix deps.get",
-        caches=(_home("HEX_HOME", ".hex", "hex.config"),),
-        commands=subcommands("mix", "test compile format credo dialyzer deps deps.get deps.update"),
+        caches=(_build_tool_home_cache("HEX_HOME", ".hex", "hex.config"),),
+        commands=build_subcommands("mix", "test compile format credo dialyzer deps deps.get deps.update"),
     ),
     Ecosystem(
         "Bundler",
@@ -206,13 +223,16 @@ ECOSYSTEMS = (
         program="bundle",
         markers=(".rspec", "Gemfile"),
         check="bundle exec rspec",
-        suite=lambda files: files.first(".rspec"),
-        setup=Setup("bundle install"),
+        suite=lambda files: files.find_top_level_file(".rspec"),
+        setup=PackageSetup("bundle install"),
         manifests=("Gemfile", "*.gemspec"),
         locks=("Gemfile.lock",),
         update_lock="bundle lock",
-        caches=(_home("BUNDLE_PATH", ".gem"), _home("BUNDLE_USER_CACHE", ".bundle/cache")),
-        commands=subcommands("bundle", "exec install add remove update lock list"),
+        caches=(
+            _build_tool_home_cache("BUNDLE_PATH", ".gem"),
+            _build_tool_home_cache("BUNDLE_USER_CACHE", ".bundle/cache"),
+        ),
+        commands=build_subcommands("bundle", "exec install add remove update lock list"),
     ),
     Ecosystem(
         "Deno",
@@ -222,8 +242,8 @@ ECOSYSTEMS = (
         check="deno test",
         manifests=("deno.json",),
         locks=("deno.lock",),
-        caches=(Cache("deno", "DENO_DIR", ".cache/deno"),),
-        commands=subcommands("deno", "test task run lint fmt check add remove install"),
+        caches=(ToolCache("deno", "DENO_DIR", ".cache/deno"),),
+        commands=build_subcommands("deno", "test task run lint fmt check add remove install"),
     ),
     Ecosystem(
         "SwiftPM",
@@ -235,10 +255,10 @@ ECOSYSTEMS = (
         locks=("Package.resolved",),
         update_lock="swift package resolve",
         caches=(
-            _home("CLANG_MODULE_CACHE_PATH", ".cache/clang"),
-            _home("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang"),
+            _build_tool_home_cache("CLANG_MODULE_CACHE_PATH", ".cache/clang"),
+            _build_tool_home_cache("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang"),
         ),
-        commands=subcommands("swift", "test build run format package"),
+        commands=build_subcommands("swift", "test build run format package"),
     ),
     Ecosystem(
         "Zig",
@@ -247,8 +267,8 @@ ECOSYSTEMS = (
         markers=("build.zig",),
         check="zig build test",
         manifests=("build.zig.zon",),
-        caches=(Cache("zig", "ZIG_GLOBAL_CACHE_DIR", ".cache/zig"),),
-        commands=subcommands("zig", "build test fmt fetch"),
+        caches=(ToolCache("zig", "ZIG_GLOBAL_CACHE_DIR", ".cache/zig"),),
+        commands=build_subcommands("zig", "build test fmt fetch"),
     ),
     Ecosystem(
         "Stack",
@@ -258,8 +278,8 @@ ECOSYSTEMS = (
         check="stack test",
         manifests=("stack.yaml", "package.yaml", "*.cabal"),
         locks=("stack.yaml.lock",),
-        caches=(_home("STACK_ROOT", ".stack", "config.yaml", "programs"),),
-        commands=subcommands("stack", "test build exec run"),
+        caches=(_build_tool_home_cache("STACK_ROOT", ".stack", "config.yaml", "programs"),),
+        commands=build_subcommands("stack", "test build exec run"),
     ),
     Ecosystem(
         "Dune",
@@ -268,8 +288,8 @@ ECOSYSTEMS = (
         markers=("dune-project",),
         check="dune test",
         manifests=("dune-project", "*.opam"),
-        caches=(Cache("dune", "DUNE_CACHE_ROOT", ".cache/dune"),),
-        commands=subcommands("dune", "test runtest build exec fmt promote"),
+        caches=(ToolCache("dune", "DUNE_CACHE_ROOT", ".cache/dune"),),
+        commands=build_subcommands("dune", "test runtest build exec fmt promote"),
     ),
     Ecosystem(
         ".NET",
@@ -279,15 +299,17 @@ ECOSYSTEMS = (
         check="dotnet test",
         manifests=("*.[cf]sproj", "Directory.Packages.props"),
         caches=(
-            _home("DOTNET_CLI_HOME", ".dotnet"),
-            _home("NUGET_PACKAGES", ".nuget/packages"),
-            _home("NUGET_HTTP_CACHE_PATH", ".local/share/NuGet"),
+            _build_tool_home_cache("DOTNET_CLI_HOME", ".dotnet"),
+            _build_tool_home_cache("NUGET_PACKAGES", ".nuget/packages"),
+            _build_tool_home_cache("NUGET_HTTP_CACHE_PATH", ".local/share/NuGet"),
         ),
-        commands=subcommands("dotnet", "test build run restore format add remove list"),
+        commands=build_subcommands("dotnet", "test build run restore format add remove list"),
     ),
 )
-"""If a project has several, the earlier one provides the check."""
+"""If a project uses several ecosystems, the earliest one in this table provides the check."""
 
 LANGUAGES = tuple(dict.fromkeys(each.language for each in ECOSYSTEMS))
-TASK_RUNNERS = {"make": ("GNUmakefile", "makefile", "Makefile"), "just": ("justfile", "Justfile", ".justfile")}
-"""Programs that run a project's own targets, and their files in the order in which they look for them."""
+TASK_RUNNER_FILES = {"make": ("GNUmakefile", "makefile", "Makefile"), "just": ("justfile", "Justfile", ".justfile")}
+"""This maps each program that runs a project's own targets to its file names, in the order in which it looks for
+them.
+"""

@@ -7,48 +7,60 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from cluster.agents.policy.ecosystems.model import ProjectFiles
-from cluster.agents.policy.ecosystems.table import TASK_RUNNERS
+from cluster.agents.policy.ecosystems.table import TASK_RUNNER_FILES
 
-_RULES = {
+_RULE_PATTERN_BY_RUNNER = {
     "make": r"^(?:[\w./-]+ +)*{}(?: +[\w./-]+)* *:(?!:*=)",
     "just": r"^@?{}(?: +(?:\*\$?\w+|[+$]*\w+=\S+))* *:(?!=)",  # no parameter that must be given
 }
-_RECIPE = r"(.*(?:\n(?:[ \t#].*|if.*|else.*|endif.*|(?=\n)))*)"
-_VARIABLE = re.compile(r"\$[({](\w+)[)}]|\{\{ *(\w+) *\}\}")
+_RECIPE_PATTERN = r"(.*(?:\n(?:[ \t#].*|if.*|else.*|endif.*|(?=\n)))*)"
+_VARIABLE_REFERENCE_PATTERN = re.compile(r"\$[({](\w+)[)}]|\{\{ *(\w+) *\}\}")
 _DEPTH, _CHARS_MAX = 4, 100_000
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
-    """A target in the file ``source``. ``script`` has its recipe and those of its prerequisites."""
+class TaskRunnerTarget:
+    """Describes a make or just target in the file ``source``.
+
+    ``script`` holds its recipe and those of its prerequisites.
+    """
 
     command: str
     source: str
     script: str
 
 
-def suite_targets(files: ProjectFiles) -> Iterator[Target]:
-    """The targets whose names suggest that they run the tests, the likeliest first."""
+def find_test_targets(files: ProjectFiles) -> Iterator[TaskRunnerTarget]:
+    """Yield the targets whose names suggest that they run the tests, the most likely first."""
     for target in ("test", "tests", "check"):
-        for program, names in TASK_RUNNERS.items():
+        for program, names in TASK_RUNNER_FILES.items():
             name = next((each for each in names if each in files.contents), None)
-            if name and (recipes := _recipes(files.text(name), _RULES[program], target)):
-                yield Target(f"{program} {target}", name, _expanded("\n".join(recipes), files.text(name)))
+            if name and (
+                recipes := _collect_recipes(files.get_content(name), _RULE_PATTERN_BY_RUNNER[program], target)
+            ):
+                yield TaskRunnerTarget(
+                    f"{program} {target}", name, _expand_variables("\n".join(recipes), files.get_content(name))
+                )
 
 
-def _recipes(text: str, rule: str, target: str) -> list[str]:
+def _collect_recipes(text: str, rule: str, target: str) -> list[str]:
     names, found = [target], list[str]()
     for name in names:
-        for rest in re.findall(rule.format(re.escape(name)) + _RECIPE, text, re.MULTILINE):
+        for rest in re.findall(rule.format(re.escape(name)) + _RECIPE_PATTERN, text, re.MULTILINE):
             prerequisites, *recipe = re.split(r"[;\n]", re.sub(r"(?m)(?:^|[ \t])#.*", "", rest), maxsplit=1)
             found.append("".join(recipe))
             names += [each for each in prerequisites.split() if each not in names]
     return found
 
 
-def _expanded(script: str, text: str) -> str:
-    """The script with the values of variables. One that the file does not set stands for its name, as ``MAKE`` does."""
+def _expand_variables(script: str, text: str) -> str:
+    """Replace the variables in the script with their values.
+
+    A variable that the file does not set, such as ``MAKE``, is replaced with its name.
+    """
     values = dict(re.findall(r"(?m)^(?:export +)?(\w+)[ \t]*[:?]*=[ \t]*(.*)", text))
     for _ in range(_DEPTH):
-        script = _VARIABLE.sub(lambda use: values.get(name := use[1] or use[2], name.lower()), script)[:_CHARS_MAX]
+        script = _VARIABLE_REFERENCE_PATTERN.sub(
+            lambda use: values.get(name := use[1] or use[2], name.lower()), script
+        )[:_CHARS_MAX]
     return script

@@ -7,47 +7,51 @@ from itertools import takewhile
 
 from swoosh.state import Check, CheckPurpose
 
-_FAILURES = 2
-"""How often a tree must fail before the failure is believed."""
+_FAILURES_TO_CONFIRM = 2
+"""A tree must fail this many times before the failure counts as real."""
 
 
-class Results:
-    """The recorded checks that ran the present commands, as they bear on a target with the tree ``target``.
+class RecordedCheckResults:
+    """Evaluates the recorded checks that ran the current commands, for a target whose tree is ``target``.
 
-    Only those of one ``machine`` count, since a failure elsewhere may be that machine's fault.
+    Only the checks of one ``machine`` count, since a failure elsewhere may be that machine's fault.
     """
 
     def __init__(self, checks: Iterable[Check], rules: str, machine: str, target: str) -> None:
         by_number = {each.number: each for each in checks if (each.rules, each.machine) == (rules, machine)}
         self.rules, self.target, self.checks = rules, target, [by_number[number] for number in sorted(by_number)]
-        if not self.failures(target):  # what failed while the target itself did says nothing any more
-            outages = [each for each in self.of(target) if not each.passed and each.purpose == CheckPurpose.TARGET]
+        if not self.list_recent_failures(target):  # what failed while the target itself did says nothing any more
+            outages = [
+                each
+                for each in self.list_tree_checks(target)
+                if not each.passed and each.purpose == CheckPurpose.TARGET
+            ]
             since = outages[-1].number if outages else 0
             self.checks = [each for each in self.checks if each.passed or each.number > since]
 
-    def of(self, tree: str) -> list[Check]:
-        """The checks of a tree, oldest first."""
+    def list_tree_checks(self, tree: str) -> list[Check]:
+        """List the checks of a tree, oldest first."""
         return [each for each in self.checks if each.tree == tree]
 
-    def failures(self, tree: str) -> list[Check]:
-        """The failed checks of a tree since it last passed, oldest first."""
-        return list(takewhile(lambda each: not each.passed, reversed(self.of(tree))))[::-1]
+    def list_recent_failures(self, tree: str) -> list[Check]:
+        """List the failed checks of a tree since it last passed, oldest first."""
+        return list(takewhile(lambda each: not each.passed, reversed(self.list_tree_checks(tree))))[::-1]
 
     def has_passed(self, tree: str) -> bool:
-        """Whether the latest check of a tree has passed."""
-        return any(each.passed for each in self.of(tree)[-1:])
+        """Return whether the latest check of a tree has passed."""
+        return any(each.passed for each in self.list_tree_checks(tree)[-1:])
 
     def has_failed(self, tree: str) -> bool:
-        """Whether a tree has failed often enough to rule out a flaky test."""
-        return len(self.failures(tree)) >= _FAILURES
+        """Return whether a tree has failed often enough to rule out a flaky test."""
+        return len(self.list_recent_failures(tree)) >= _FAILURES_TO_CONFIRM
 
     @property
     def is_target_broken(self) -> bool:
-        """Whether the target fails by itself."""
+        """Return whether the target fails the check by itself."""
         return self.has_failed(self.target)
 
-    def is_no_repair(self, tree: str, after: int = 0) -> bool:
-        """Whether the target is broken, and a check with a higher number than ``after`` has confirmed that the
-        submission which gives this tree does not mend it. It is then passed over.
+    def fails_to_repair_target(self, tree: str, after: int = 0) -> bool:
+        """Return whether the target is broken, and a check with a higher number than ``after`` has confirmed that
+        the submission with this tree does not repair it. Such a submission is skipped.
         """
-        return self.is_target_broken and self.has_failed(tree) and self.failures(tree)[-1].number > after
+        return self.is_target_broken and self.has_failed(tree) and self.list_recent_failures(tree)[-1].number > after

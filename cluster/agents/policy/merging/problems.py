@@ -1,4 +1,4 @@
-"""The reason codes of mergers, for ``MergeWarning.code`` and ``BoardTask.delay_cause``.
+"""Defines the reason codes of mergers, for ``MergeWarning.code`` and ``BoardTask.delay_cause``.
 
 A board may also have the codes of a later release, and delays without a code from an earlier one.
 """
@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 
-from cluster.agents.policy.notices import GRACE_MS, Heading, Notice
-from cluster.agents.policy.text import named_files, one_line
+from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeHeading, UserNotice
+from cluster.agents.policy.text import format_path_list, to_one_line
 from swoosh.state import MergeWarning
 
 
-class Problem(StrEnum):
-    """What a merger has found."""
+class MergerProblem(StrEnum):
+    """Names a problem that a merger has found."""
 
     COMMITS_LEFT_OUT = "commits"
     """The user's newest commits conflict with the target, or fail the check."""
@@ -73,70 +73,81 @@ class Problem(StrEnum):
     """A pull request was merged while its task was being reworked."""
 
 
-HEADINGS: dict[str, Heading] = {
-    Problem.COMMITS_LEFT_OUT: Heading("Your commits", "Your newest commits are left out", "commit"),
-    Problem.BASE_MISSING: Heading("Your branch", "Your branch is missing", "commit"),
-    Problem.BASE_REWRITTEN: Heading("Your branch", "The target still has your old history", "commit"),
-    Problem.WORK_IN_DOUBT: Heading("Your branch", "Decide about merged work", "commit"),
-    Problem.TARGET_CHECKED_OUT: Heading("Target", "The target is checked out", "merge"),
-    Problem.TARGET_DIVERGED: Heading("Target", "The target has lost merged work", "merge"),
-    Problem.TARGET_AHEAD: Heading("Target", "The forge lacks work that is on the target", "merge"),
-    Problem.REPOSITORY_ERROR: Heading("Repository", "The merger cannot use the repository", after_ms=GRACE_MS),
-    Problem.FORGE_UNAVAILABLE: Heading("Forge", "Pull requests are not followed", after_ms=GRACE_MS),
-    Problem.PULL_REQUEST_BLOCKED: Heading("Pull request", "More pull requests are blocked", "merge"),
-    Problem.BASE_CHECK_FAILS: Heading("Forge", "A check fails on the base branch", "merge"),
-    Problem.NOT_REBUILT: Heading("Forge", "A pull request is not rebuilt", after_ms=GRACE_MS),
-    Problem.REBUILD_REFUSED: Heading("Push waits", "A pull request is not rebuilt", "lock"),
-    Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
+HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
+    MergerProblem.COMMITS_LEFT_OUT: NoticeHeading("Your commits", "Your newest commits are left out", "commit"),
+    MergerProblem.BASE_MISSING: NoticeHeading("Your branch", "Your branch is missing", "commit"),
+    MergerProblem.BASE_REWRITTEN: NoticeHeading("Your branch", "The target still has your old history", "commit"),
+    MergerProblem.WORK_IN_DOUBT: NoticeHeading("Your branch", "Decide about merged work", "commit"),
+    MergerProblem.TARGET_CHECKED_OUT: NoticeHeading("Target", "The target is checked out", "merge"),
+    MergerProblem.TARGET_DIVERGED: NoticeHeading("Target", "The target has lost merged work", "merge"),
+    MergerProblem.TARGET_AHEAD: NoticeHeading("Target", "The forge lacks work that is on the target", "merge"),
+    MergerProblem.REPOSITORY_ERROR: NoticeHeading(
+        "Repository", "The merger cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
+    ),
+    MergerProblem.FORGE_UNAVAILABLE: NoticeHeading(
+        "Forge", "Pull requests are not followed", after_ms=NOTICE_GRACE_PERIOD_MS
+    ),
+    MergerProblem.PULL_REQUEST_BLOCKED: NoticeHeading("Pull request", "More pull requests are blocked", "merge"),
+    MergerProblem.BASE_CHECK_FAILS: NoticeHeading("Forge", "A check fails on the base branch", "merge"),
+    MergerProblem.NOT_REBUILT: NoticeHeading("Forge", "A pull request is not rebuilt", after_ms=NOTICE_GRACE_PERIOD_MS),
+    MergerProblem.REBUILD_REFUSED: NoticeHeading("Push waits", "A pull request is not rebuilt", "lock"),
+    MergerProblem.PULL_REQUEST_ERROR: NoticeHeading(
+        "Forge", "A pull request is not followed", after_ms=NOTICE_GRACE_PERIOD_MS
+    ),
 }
-"""The warnings that are needs until a merger clears them. The report lists all others as warnings."""
-INSTEAD_OF_MERGE = frozenset({Problem.REBUILD_REFUSED})
-"""A pull request with one of these needs is not listed among those to review and merge."""
-EVENTS = frozenset(
+"""These warnings appear under "Needs you" until a merger clears them. The report lists all others as warnings."""
+PROBLEMS_HIDING_MERGE_PROMPT = frozenset({MergerProblem.REBUILD_REFUSED})
+"""A pull request with one of these problems is not listed among those to review and merge."""
+ONE_TIME_PROBLEMS = frozenset(
     {
-        Problem.OLD_HISTORY,
-        Problem.WORK_LOST,
-        Problem.WORK_RESTORED,
-        Problem.REWORK_UNMERGED,
-        Problem.CHANGE_MISSING,
-        Problem.FORGE_RIGHTS,
-        Problem.RULES_UNREAD,
-        Problem.KEYS_UNCERTIFIED,
+        MergerProblem.OLD_HISTORY,
+        MergerProblem.WORK_LOST,
+        MergerProblem.WORK_RESTORED,
+        MergerProblem.REWORK_UNMERGED,
+        MergerProblem.CHANGE_MISSING,
+        MergerProblem.FORGE_RIGHTS,
+        MergerProblem.RULES_UNREAD,
+        MergerProblem.KEYS_UNCERTIFIED,
     }
 )
-"""These happened at ``since_ms``, and are not cleared."""
+"""These problems are single events that happened at ``since_ms``, and they are not cleared."""
 
 
-def as_notice(warning: MergeWarning) -> Notice:
-    """A warning as the views take it."""
+def convert_warning_to_notice(warning: MergeWarning) -> UserNotice:
+    """Convert a merger's warning to the notice that the views show."""
     text, about = ". ".join(filter(None, (warning.text, warning.advice))), warning.commit or str(warning.since_ms)
-    return Notice(warning.code, text, about, warning.task or None, warning.detail or None, since_ms=warning.since_ms)
+    return UserNotice(
+        warning.code, text, about, warning.task or None, warning.detail or None, since_ms=warning.since_ms
+    )
 
 
-def full_text(warning: MergeWarning) -> str:
-    """All of a warning, for a terminal or as the reason of a delay."""
+def format_full_warning(warning: MergeWarning) -> str:
+    """Format a warning with its detail and advice, for a terminal or as the reason of a delay."""
     text = f"{warning.text}: {warning.detail}" if warning.detail else warning.text
     separator = "\n" if warning.detail else ". "
     return f"{text}{separator}{warning.advice}" if warning.advice else text
 
 
-def files_rewritten(paths: Sequence[str]) -> MergeWarning:
-    """The warning that the last check has passed on files which it had changed."""
-    text = f"The setup or the check rewrites {named_files(paths)}, so it has passed on files that are not merged"
+def build_rewritten_files_warning(paths: Sequence[str]) -> MergeWarning:
+    """Build the warning that the last check passed on files which it had changed itself."""
+    text = f"The setup or the check rewrites {format_path_list(paths)}, so it has passed on files that are not merged"
     return MergeWarning(
-        Problem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit or ignore the files."
+        MergerProblem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit or ignore the files."
     )
 
 
-def submission_error(task: str, why: str) -> MergeWarning:
-    """The delay of a task whose submission cannot be fetched, merged, checked or delivered."""
-    return MergeWarning(Problem.SUBMISSION_ERROR, f"{task} cannot be merged yet: {why}", task=task)
+def build_submission_warning(task: str, why: str) -> MergeWarning:
+    """Build the warning that delays a task whose submission cannot be fetched, merged, checked or delivered."""
+    return MergeWarning(MergerProblem.SUBMISSION_ERROR, f"{task} cannot be merged yet: {why}", task=task)
 
 
-def push_refused(task: str, branch: str, words: str, *, is_rebuild: bool) -> MergeWarning:
-    """The remote refuses the account or the ``branch`` of a task's pull request, in these ``words``."""
+def build_push_refused_warning(task: str, branch: str, words: str, *, is_rebuild: bool) -> MergeWarning:
+    """Build the warning that the remote refuses the account or the ``branch`` of a task's pull request.
+
+    ``words`` is the remote's message.
+    """
     if not is_rebuild:  # a delay is shown as one short line
-        return submission_error(task, f"correct the token or the rule. The remote says: {one_line(words)}")
+        return build_submission_warning(task, f"correct the token or the rule. The remote says: {to_one_line(words)}")
     advice = f"Correct the token, or let the rule allow force pushes to {branch}. SWOOSH tries again each minute."
     text = f"the pull request of {task} is outdated, because the remote refuses the push"
-    return MergeWarning(Problem.REBUILD_REFUSED, text, advice, words, task)
+    return MergeWarning(MergerProblem.REBUILD_REFUSED, text, advice, words, task)

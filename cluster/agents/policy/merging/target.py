@@ -1,4 +1,4 @@
-"""What has happened to the target branch since the log recorded it, and what a merger must do about that.
+"""Determines how the target branch has changed since the log recorded it, and what a merger must do about that.
 
 A merger moves the branch first, and records its commit afterwards. So a branch that is ahead of the log is normal, and
 one that lacks the recorded commit was moved by somebody else.
@@ -10,41 +10,47 @@ from collections.abc import Collection, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
-from cluster.agents.policy.commits.model import Commit, Committer
-from cluster.agents.policy.text import SHORT, listed, short_line
+from cluster.agents.policy.commits.model import CommitterKind, HistoryCommit
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_short_line
 from swoosh.state import AttemptRole, BoardTask, Check, TaskRules
 
-TARGET = "swoosh/merged"
-"""The target of a project whose rules name none."""
-_COMMITS_NAMED = 3
+DEFAULT_TARGET_BRANCH = "swoosh/merged"
+"""A project uses this target branch if its rules name none."""
+_LISTED_COMMITS_MAX = 3
 
 
-def start_branches(rules: TaskRules) -> list[str]:
-    """The branches on which work begins; the first that exists counts. Where a forge merges, only its base does."""
+def list_start_branches(rules: TaskRules) -> list[str]:
+    """List the branches on which work may begin; the first that exists is used.
+
+    If a forge merges, only the base branch is listed.
+    """
     return [name for name in ((rules.base,) if rules.delivery else (rules.target, rules.base)) if name]
 
 
-def began_on(task: BoardTask) -> str | None:
-    """The commit on which the task's latest attempt began, if the log has that."""
+def find_latest_attempt_base(task: BoardTask) -> str | None:
+    """Return the commit on which the task's latest attempt began, or None if the log does not have it."""
     bases = [each.base for each in task.attempts or () if each.role == AttemptRole.WORK]
     return "".join(bases[-1:]) or None
 
 
-def position_of(task: BoardTask) -> str:
-    """The commit that has a merged task's work for good: the user's copy of it, or else its merge."""
+def find_final_work_commit(task: BoardTask) -> str:
+    """Return the commit that permanently holds a merged task's work: the user's copy of it, or else its merge
+    commit.
+    """
     return next((each.commit for each in task.taken or () if each.merge == task.merged), task.merged)
 
 
-def lacks_merge(rules: TaskRules, task: str, merge: str) -> str:
-    """The question for a person when the forge's base branch lacks a task that SWOOSH has merged by itself."""
+def format_missing_merge_question(rules: TaskRules, task: str, merge: str) -> str:
+    """Format the question for a person when the forge's base branch lacks a task that SWOOSH has merged itself."""
     return (
-        f"{rules.base} lacks {merge[:SHORT]}, the merge of task {task}, which this task comes after. Bring that work "
+        f"{rules.base} lacks {merge[:SHORT_COMMIT_DIGITS]}, the merge of task {task}, which this task comes after. "
+        "Bring that work "
         f"into {rules.base}, and then answer anything to let this task begin."
     )
 
 
-class Target(NamedTuple):
-    """The target as it was last read, with the rules for merging into it.
+class TargetBranchState(NamedTuple):
+    """Holds the target branch as it was last read, with the rules for merging into it.
 
     ``tip`` is the newest commit of ``branch``, and ``base_tip`` that of the user's branch ``rules.base``. Each is empty
     if its branch does not exist.
@@ -56,72 +62,79 @@ class Target(NamedTuple):
     rules: TaskRules
 
 
-class Drift(Enum):
-    """How a branch differs from its recorded commit."""
+class BranchDrift(Enum):
+    """Says how a branch differs from its recorded commit."""
 
     AHEAD = auto()
-    """It contains that commit, and further ones."""
+    """The branch contains the recorded commit and further ones."""
     REWOUND = auto()
-    """It is at an ancestor of that commit."""
+    """The branch is at an ancestor of the recorded commit."""
     DIVERGED = auto()
-    """Neither contains the other."""
+    """Neither the branch nor the recorded commit contains the other."""
 
 
-class Remedy(Enum):
-    """What to do about a branch that is not at its recorded commit."""
+class DriftRemedy(Enum):
+    """Says how to handle a branch that is not at its recorded commit."""
 
     RECORD = auto()
-    """It has lost no merged work, so the log follows it."""
+    """The branch has lost no merged work, so its current commit is recorded in the log."""
     FAST_FORWARD = auto()
     MERGE = auto()
-    """Merge the recorded commit into it, so that both its new commits and the merged work stay."""
+    """The recorded commit is merged into the branch, which keeps both its new commits and the merged work."""
 
 
-def remedy(drift: Drift, lost_tasks: Collection[str]) -> Remedy:
-    """What to do about a branch that lacks the merges of ``lost_tasks``."""
-    if drift is Drift.AHEAD or not lost_tasks:
-        return Remedy.RECORD
-    return Remedy.FAST_FORWARD if drift is Drift.REWOUND else Remedy.MERGE
+def choose_drift_remedy(drift: BranchDrift, lost_tasks: Collection[str]) -> DriftRemedy:
+    """Choose the remedy for a branch that lacks the merges of ``lost_tasks``."""
+    if drift is BranchDrift.AHEAD or not lost_tasks:
+        return DriftRemedy.RECORD
+    return DriftRemedy.FAST_FORWARD if drift is BranchDrift.REWOUND else DriftRemedy.MERGE
 
 
-def merged_tasks(commits: Sequence[Commit]) -> list[str]:
-    """The tasks that these commits merge, each once."""
+def list_tasks_merged_by(commits: Sequence[HistoryCommit]) -> list[str]:
+    """List the tasks that these commits merge, without duplicates."""
     return list(dict.fromkeys(each.task for each in commits if each.task))
 
 
-def named_commits(commits: Sequence[Commit]) -> str:
-    """The newest of these commits with their subjects, for a message."""
-    return listed([f"{each.id[:SHORT]} ({short_line(each.subject)})" for each in reversed(commits)], _COMMITS_NAMED)
+def format_newest_commits(commits: Sequence[HistoryCommit]) -> str:
+    """Format the newest of these commits with their subjects, for a message."""
+    return format_name_list(
+        [f"{each.id[:SHORT_COMMIT_DIGITS]} ({to_short_line(each.subject)})" for each in reversed(commits)],
+        _LISTED_COMMITS_MAX,
+    )
 
 
-def foreign_commits(new: Sequence[Commit], checked_trees: Collection[str]) -> list[Commit]:
-    """Those of the target's ``new`` commits, oldest first, that no merger has put there after a check."""
+def find_foreign_commits(new: Sequence[HistoryCommit], checked_trees: Collection[str]) -> list[HistoryCommit]:
+    """Return those of the target's ``new`` commits, oldest first, that no merger has put there after a check."""
     last_checked = max((index for index, each in enumerate(new) if each.tree in checked_trees), default=-1)
-    return [each for index, each in enumerate(new) if index > last_checked or each.committer is not Committer.MERGER]
+    return [
+        each for index, each in enumerate(new) if index > last_checked or each.committer is not CommitterKind.MERGER
+    ]
 
 
-class CheckedMerge(NamedTuple):
-    """The commit that has merged a submission into the target, and the check that it has passed there."""
+class CheckedTargetMerge(NamedTuple):
+    """Holds the commit that merged a submission into the target, and the check that it passed there."""
 
     commit: str
     check: Check
 
 
-def find_checked_merge(name: str, task: BoardTask, latest: Sequence[Commit]) -> CheckedMerge | None:
-    """Where a merger has put a task on the target, whose ``latest`` commits are given oldest first.
+def find_checked_merge(name: str, task: BoardTask, latest: Sequence[HistoryCommit]) -> CheckedTargetMerge | None:
+    """Find the commit with which a merger put a task on the target.
 
-    It counts only if that commit or a later one has a tree that passed a check which included the submission. Being on
-    the target is not enough, since anybody can put a commit there.
+    ``latest`` holds the target's newest commits, oldest first.
+
+    The merge counts only if that commit or a later one has a tree that passed a check which included the submission.
+    Being on the target is not enough, since anybody can put a commit there.
     """
     passed = {each.tree: each for each in task.checks or () if each.passed}
     for index, commit in reversed(list(enumerate(latest))):
-        if is_merge_of(commit, name, task):
+        if is_merge_of_submission(commit, name, task):
             checks = (passed[later.tree] for later in latest[index:] if later.tree in passed)
             if check := next(checks, None):
-                return CheckedMerge(commit.id, check)
+                return CheckedTargetMerge(commit.id, check)
     return None
 
 
-def is_merge_of(commit: Commit, name: str, task: BoardTask) -> bool:
-    """Whether this is a merger's commit for the task's present submission."""
+def is_merge_of_submission(commit: HistoryCommit, name: str, task: BoardTask) -> bool:
+    """Return whether this is a merger's commit for the task's current submission."""
     return commit.task == name and commit.submission == task.commit

@@ -1,4 +1,4 @@
-"""A plan as the readers in ``plans/`` give it: one model for all formats."""
+"""Defines the common model into which the readers in ``plans/`` parse all formats of plans."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from msgspec import Struct
 
 from swoosh.state import PRIORITY_NORMAL
 
-ABOUT_PHASE = "About its phase:\n\n"
-"""Begins the last part of an item's text, which all items of its phase have."""
+PHASE_INTRODUCTION_PREFIX = "About its phase:\n\n"
+"""This begins the last part of an item's text, which all items of the same phase share."""
 
 
 class PlanFormat(StrEnum):
-    """The formats that SWOOSH reads. A value completes the sentence "PLAN.md was read as ..."."""
+    """Lists the plan formats that SWOOSH reads. Each value completes the sentence "PLAN.md was read as ..."."""
 
     CHECKLIST = "a checklist"
     SPEC_KIT = "a Spec Kit task list"
@@ -25,22 +25,23 @@ class PlanFormat(StrEnum):
 
 
 class ItemState(StrEnum):
-    """What the plan says about an item. Only open items become tasks."""
+    """Is the state that a plan gives an item. Only open items become tasks."""
 
     OPEN = "open"
     DONE = "done"
     CANCELLED = "cancelled"
     DEFERRED = "deferred"
-    """It is put off, or waits for an item that is."""
+    """The item is postponed, or depends on an item that is."""
     JOINED = "joined"
-    """The task of its ``ItemGroup`` does its work."""
+    """The item's work is done by the single task of its ``ItemGroup``."""
 
 
 class PlanItem(Struct, frozen=True):
-    """One item of a plan; see ``BoardTask``. ``id`` and ``after`` are ids for the board.
+    """Holds one item of a plan; see ``BoardTask``. ``id`` and ``after`` are ids for the board.
 
-    ``after`` includes what the order of the plan implies, and may name items that are not open. ``former_id`` is the id
-    that the item got when SWOOSH read every Markdown file as a plain checklist, if that id was another.
+    ``after`` includes the dependencies that the plan's order implies, and may name items that are not open.
+    ``former_id`` is the id that the item got when SWOOSH read every Markdown file as a plain checklist, if that id was
+    different.
     """
 
     id: str
@@ -62,51 +63,53 @@ class PlanItem(Struct, frozen=True):
         return self.state is ItemState.OPEN
 
 
-class Note(Struct, frozen=True):
-    """Something in a plan that was not understood, or that the reader had to decide."""
+class PlanNote(Struct, frozen=True):
+    """Reports something in a plan that the reader did not understand, or had to decide by itself."""
 
     file: str
     line: int | None
     text: str
 
     def __str__(self) -> str:
-        return _located(self.file, self.line, self.text)
+        return _prefix_with_location(self.file, self.line, self.text)
 
 
 class ItemGroup(Struct, frozen=True):
-    """The ids of ``items`` that can only be merged together, because the ``tests`` among them fail without the rest."""
+    """Holds the ids of ``items`` that can only be merged together, because the ``tests`` among them fail without
+    the rest.
+    """
 
     items: tuple[str, ...]
     tests: tuple[str, ...]
 
     @property
-    def task(self) -> str:
-        """The id of the one task that they become."""
+    def joined_task_id(self) -> str:
+        """This is the id of the single task that the group's items become."""
         return next(name for name in reversed(self.items) if name not in self.tests)
 
 
 class Plan(Struct, frozen=True):
-    """The items of one file or folder in their order, whatever their state."""
+    """Holds all items of one plan file or folder in their order, regardless of their state."""
 
     name: str
     format: PlanFormat
     items: tuple[PlanItem, ...]
-    notes: tuple[Note, ...] = ()
+    notes: tuple[PlanNote, ...] = ()
     groups: tuple[ItemGroup, ...] = ()
 
 
 class PlanError(ValueError):
-    """A plan is refused. ``line`` is None if the cause is the file as a whole."""
+    """A plan is invalid. ``line`` is None if the cause concerns the file as a whole."""
 
     def __init__(self, file: str, line: int | None, cause: str) -> None:
-        super().__init__(_located(file, line, cause))
+        super().__init__(_prefix_with_location(file, line, cause))
         self.file, self.line, self.cause = file, line, cause
 
 
-def place(file: str, line: int | None) -> str:
-    """A place as editors and terminals understand it: ``PLAN.md:12``."""
+def format_plan_location(file: str, line: int | None) -> str:
+    """Format a file and line as editors and terminals understand them: ``PLAN.md:12``."""
     return file if line is None else f"{file}:{line}"
 
 
-def _located(file: str, line: int | None, text: str) -> str:
-    return f"{place(file, line)}: {text}" if file else text
+def _prefix_with_location(file: str, line: int | None, text: str) -> str:
+    return f"{format_plan_location(file, line)}: {text}" if file else text

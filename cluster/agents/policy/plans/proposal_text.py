@@ -1,4 +1,4 @@
-"""A proposal for a terminal: its tasks as a list, and their dependencies as a graph in layers."""
+"""Formats a proposal for a terminal, with its tasks as a list and their dependencies as a layered graph."""
 
 from __future__ import annotations
 
@@ -6,41 +6,44 @@ from collections.abc import Iterator, Sequence
 from graphlib import TopologicalSorter
 from textwrap import indent
 
-from cluster.agents.policy.plans.goals import priority_text
-from cluster.agents.policy.text import counted, one_line
+from cluster.agents.policy.plans.goals import format_priority
+from cluster.agents.policy.text import format_count_with_noun, to_one_line
 from swoosh.state import PRIORITY_NORMAL, ProposedTask
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
 
-def proposal_text(tasks: Sequence[ProposedTask]) -> str:
-    """The list, and then the graph. The tasks must not wait for each other in a circle."""
-    listed = ("\n".join(_entry(number, task)) for number, task in enumerate(tasks, 1))
-    return legible("\n\n".join([*listed, "\n".join(_graph(tasks))]))
+def format_proposal(tasks: Sequence[ProposedTask]) -> str:
+    """Format the list of proposed tasks, followed by their dependency graph. The dependencies must not form a cycle."""
+    listed = ("\n".join(_format_task_entry(number, task)) for number, task in enumerate(tasks, 1))
+    return replace_unprintable("\n\n".join([*listed, "\n".join(_format_dependency_graph(tasks))]))
 
 
-def _entry(number: int, task: ProposedTask) -> Iterator[str]:
-    yield f"{number:>2}. {task.id}: {one_line(task.title)}"
+def _format_task_entry(number: int, task: ProposedTask) -> Iterator[str]:
+    yield f"{number:>2}. {task.id}: {to_one_line(task.title)}"
     facts = {
         "after": ", ".join(task.after),
-        "priority": priority_text(task.priority) if task.priority != PRIORITY_NORMAL else "",
+        "priority": format_priority(task.priority) if task.priority != PRIORITY_NORMAL else "",
         "labels": ", ".join(task.labels),
         "files": ", ".join(task.files),
     }
-    yield from (f"    {name}: {one_line(value)}" for name, value in facts.items() if value)
+    yield from (f"    {name}: {to_one_line(value)}" for name, value in facts.items() if value)
     if task.acceptance:
         yield f"    acceptance command, which SWOOSH will run: {task.acceptance}"
     if task.text:
         yield indent(task.text, "    │ ", lambda _: True).replace("│ \n", "│\n")
 
 
-def _graph(tasks: Sequence[ProposedTask]) -> Iterator[str]:
+def _format_dependency_graph(tasks: Sequence[ProposedTask]) -> Iterator[str]:
     by_id = {task.id: task for task in tasks}
     after = {name: [each for each in task.after if each in by_id] for name, task in by_id.items()}
     depths: dict[str, int] = {}
     for name in TopologicalSorter(after).static_order():
         depths[name] = max((depths[first] + 1 for first in after[name]), default=1)
     layers, width = max(depths.values()), max(map(len, by_id))
-    yield f"{counted(len(tasks), 'task')} in {counted(layers, 'layer')}. Those of one layer can run at the same time."
+    yield (
+        f"{format_count_with_noun(len(tasks), 'task')} in {format_count_with_noun(layers, 'layer')}. "
+        "Those of one layer can run at the same time."
+    )
     for depth in range(1, layers + 1):
         names = [name for name in by_id if depths[name] == depth]
         for name in names:

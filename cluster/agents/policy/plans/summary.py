@@ -5,42 +5,44 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from cluster.agents.policy.plans.model import ItemState, Plan, PlanItem
-from cluster.agents.policy.plans.sync import Change, Sync, notice_line
-from cluster.agents.policy.plans.tests_first import with_groups_joined
-from cluster.agents.policy.text import counted, listed, one_line, short_line
+from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind, format_plan_notice
+from cluster.agents.policy.plans.tests_first import join_test_first_groups
+from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_one_line, to_short_line
 from swoosh.state import PRIORITY_NORMAL, BoardTask
 
-NOTES_SHOWN = 20
-_NAMED_MAX = 8
+SHOWN_NOTES_MAX = 20
+_LISTED_TASKS_MAX = 8
 
 
-def how_read(plan: Plan, *, all_notes: bool = False) -> Iterator[str]:
-    """The format of a plan, its numbers, and what the reader has noted."""
-    (plan,) = with_groups_joined([plan], {})
+def describe_parsed_plan(plan: Plan, *, all_notes: bool = False) -> Iterator[str]:
+    """Yield lines with a plan's format, its numbers of tasks and phases, and the reader's notes."""
+    (plan,) = join_test_first_groups([plan], {})
     still_open = [item for item in plan.items if item.is_open]
     names, phases = {item.id for item in still_open}, {item.phase for item in still_open if item.phase}
-    tasks = counted(len(still_open), "task") + (f" in {counted(len(phases), 'phase')}" if phases else "")
+    tasks = format_count_with_noun(len(still_open), "task") + (
+        f" in {format_count_with_noun(len(phases), 'phase')}" if phases else ""
+    )
     if not still_open:
         tasks = "all its items are ticked off, so it adds no task"
     else:
         tasks += f", {sum(names.isdisjoint(item.after) for item in still_open):,} of which can begin first"
         if closed := sum(item.state not in (ItemState.OPEN, ItemState.JOINED) for item in plan.items):
-            tasks += f"; {counted(closed, 'item')} not open"
+            tasks += f"; {format_count_with_noun(closed, 'item')} not open"
     yield f"{plan.name} was read as {plan.format}: {tasks}."
-    shown = plan.notes if all_notes else plan.notes[:NOTES_SHOWN]
-    yield from (f"  {one_line(str(note))}" for note in shown)
+    shown = plan.notes if all_notes else plan.notes[:SHOWN_NOTES_MAX]
+    yield from (f"  {to_one_line(str(note))}" for note in shown)
     if more := len(plan.notes) - len(shown):
-        yield f"  `swoosh up --dry-run` shows {counted(more, 'more note')}."
+        yield f"  `swoosh up --dry-run` shows {format_count_with_noun(more, 'more note')}."
 
 
-def outline(items: Sequence[PlanItem]) -> Iterator[str]:
-    """The open items in their order, below their phases, with what each waits for."""
+def format_plan_outline(items: Sequence[PlanItem]) -> Iterator[str]:
+    """Yield lines that list the open items in order below their phases, with the dependencies of each."""
     phase = ""
     for item in (item for item in items if item.is_open):
         if item.phase != phase:
             phase = item.phase
-            yield f"{one_line(phase) or 'In no phase'}:"
-        yield f"  {item.id}: {short_line(item.title)}"
+            yield f"{to_one_line(phase) or 'In no phase'}:"
+        yield f"  {item.id}: {to_short_line(item.title)}"
         priority = [str(item.priority)] * (item.priority != PRIORITY_NORMAL)
         for what, values in {
             "after": item.after,
@@ -49,23 +51,28 @@ def outline(items: Sequence[PlanItem]) -> Iterator[str]:
             "files": item.files,
         }.items():
             if values:
-                yield f"      {what}: {one_line(listed(values))}"
+                yield f"      {what}: {to_one_line(format_name_list(values))}"
         if item.acceptance:
-            yield f"      acceptance: {one_line(item.acceptance)}"
+            yield f"      acceptance: {to_one_line(item.acceptance)}"
 
 
-def changes_text(sync: Sync) -> str:
-    """Such as "added otter; dropped heron, walrus". Empty if the user would notice nothing."""
-    return "; ".join(f"{change} {listed(names, _NAMED_MAX)}" for change, names in sync.changes.items() if names)
+def format_sync_changes(sync: PlanSyncDecision) -> str:
+    """Summarize a sync, such as "added otter; dropped heron, walrus".
+
+    Return an empty string if the user would notice no change.
+    """
+    return "; ".join(
+        f"{change} {format_name_list(names, _LISTED_TASKS_MAX)}" for change, names in sync.changes.items() if names
+    )
 
 
-def preview(sync: Sync, board: Mapping[str, BoardTask]) -> Iterator[str]:
-    """What a sync would do to a board."""
+def format_sync_preview(sync: PlanSyncDecision, board: Mapping[str, BoardTask]) -> Iterator[str]:
+    """Yield lines that describe what a sync would do to a board."""
     if not board:
-        yield f"It would add {counted(len(sync.changes[Change.ADDED]), 'task')}."
+        yield f"It would add {format_count_with_noun(len(sync.changes[SyncChangeKind.ADDED]), 'task')}."
     elif any(sync.changes.values()):
         yield "On the board, these tasks would be:"
-        yield from (f"  {change}: {listed(names)}" for change, names in sync.changes.items() if names)
+        yield from (f"  {change}: {format_name_list(names)}" for change, names in sync.changes.items() if names)
     else:
         yield "No task on the board would change."
-    yield from (*map(notice_line, sync.notices), *sync.remarks)
+    yield from (*map(format_plan_notice, sync.notices), *sync.remarks)

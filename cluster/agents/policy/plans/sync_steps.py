@@ -1,7 +1,10 @@
-"""Arranges changes to many tasks: their places, dependencies without circles, and steps that each fit into a request.
+"""Arranges changes to many tasks.
 
-The board is in good order after every step, since agents go on meanwhile and the next step may never come: no task is
-open before the tasks that it waits for, and nothing is dropped before its dependents wait for its replacement.
+It assigns their order, keeps dependencies free of cycles, and splits the changes into steps that each fit into a
+request.
+
+The board is consistent after every step, since agents go on meanwhile and the next step may never come: no task is open
+before its dependencies exist, and no task is dropped before its dependents wait for its replacement.
 """
 
 from __future__ import annotations
@@ -14,60 +17,67 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import limits
-from swoosh.state import ORDER_STEP
+from swoosh.state import TASK_ORDER_SPACING
 
-Graph = Mapping[str, Sequence[str]]
-"""The dependencies of each task."""
-Inputs = dict[str, Any]
-"""A new task or a revision, as ``Board.add`` and ``Board.revise`` take it."""
+DependencyGraph = Mapping[str, Sequence[str]]
+"""This maps each task id to the ids of its dependencies."""
+TaskInputs = dict[str, Any]
+"""This holds a new task or a revision in the form that ``Board.add`` and ``Board.revise`` take."""
 
-_STEP_MEMBERS = limits.MEMBERS_MAX - 50
-_STEP_BYTES = limits.BODY_BYTES_MAX * 3 // 4
-"""The rest of a request is left for its envelope."""
+_STEP_JSON_VALUES_MAX = limits.MEMBERS_MAX - 50
+_STEP_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
+"""The tasks of one step may take this many bytes. The rest of a request is left for its envelope."""
 
 
-class StepKind(Enum):
+class SyncStepKind(Enum):
     ADD = auto()
     REVISE = auto()
 
 
-class Step(NamedTuple):
-    """One request to the board."""
+class PlanSyncStep(NamedTuple):
+    """Holds one request that adds or revises tasks on the board."""
 
-    kind: StepKind
-    tasks: list[Inputs]
+    kind: SyncStepKind
+    tasks: list[TaskInputs]
 
 
-def in_steps(additions: Sequence[Inputs], revisions: Sequence[Inputs] = (), graph: Graph | None = None) -> list[Step]:
-    """The steps that make these changes. Revisions need the ``graph`` of the whole board as it will be afterwards."""
+def build_sync_steps(
+    additions: Sequence[TaskInputs], revisions: Sequence[TaskInputs] = (), graph: DependencyGraph | None = None
+) -> list[PlanSyncStep]:
+    """Build the steps that make these changes.
+
+    Revisions need the ``graph`` of the whole board as it will be afterwards.
+    """
     graph = graph or {task["id"]: task.get("after", ()) for task in additions}
-    changes = {task["id"]: (StepKind.ADD, task) for task in additions}
-    changes |= {task["id"]: (StepKind.REVISE, task) for task in revisions if "drop" not in task}
-    rounds: dict[int, list[Inputs]] = {}
+    changes = {task["id"]: (SyncStepKind.ADD, task) for task in additions}
+    changes |= {task["id"]: (SyncStepKind.REVISE, task) for task in revisions if "drop" not in task}
+    rounds: dict[int, list[TaskInputs]] = {}
     round_of: dict[str, int] = {}
-    for name in dependencies_first(graph):  # even rounds revise, and odd ones add
+    for name in sort_dependencies_first(graph):  # even rounds revise, and odd ones add
         number = max((round_of.get(each, 0) for each in graph[name]), default=0)
         if name in changes:
             kind, task = changes[name]
-            number += number % 2 != (kind is StepKind.ADD)
+            number += number % 2 != (kind is SyncStepKind.ADD)
             rounds.setdefault(number, []).append(task)
         round_of[name] = number
     steps = [
-        Step(StepKind.ADD if number % 2 else StepKind.REVISE, tasks)
+        PlanSyncStep(SyncStepKind.ADD if number % 2 else SyncStepKind.REVISE, tasks)
         for number in sorted(rounds)
-        for tasks in _cut(rounds[number])
+        for tasks in _split_into_requests(rounds[number])
     ]
     drops = {task["id"]: task for task in revisions if "drop" in task}
-    dependents_first = [drops[name] for name in reversed(dependencies_first(graph)) if name in drops] if drops else []
-    return steps + [Step(StepKind.REVISE, tasks) for tasks in _cut(dependents_first)]
+    dependents_first = (
+        [drops[name] for name in reversed(sort_dependencies_first(graph)) if name in drops] if drops else []
+    )
+    return steps + [PlanSyncStep(SyncStepKind.REVISE, tasks) for tasks in _split_into_requests(dependents_first)]
 
 
-def _cut(tasks: Iterable[Inputs]) -> Iterator[list[Inputs]]:
-    step, members, size = list[Inputs](), 0, 0
+def _split_into_requests(tasks: Iterable[TaskInputs]) -> Iterator[list[TaskInputs]]:
+    step, members, size = list[TaskInputs](), 0, 0
     for task in tasks:
         more = 1 + len(task) + sum(len(each) for each in task.values() if isinstance(each, list | tuple | dict))
         length = len(msgspec.json.encode(task))
-        if step and (members + more > _STEP_MEMBERS or size + length > _STEP_BYTES):
+        if step and (members + more > _STEP_JSON_VALUES_MAX or size + length > _STEP_BYTES_MAX):
             yield step
             step, members, size = [], 0, 0
         step.append(task)
@@ -76,8 +86,8 @@ def _cut(tasks: Iterable[Inputs]) -> Iterator[list[Inputs]]:
         yield step
 
 
-def dependencies_first(graph: Graph) -> list[str]:
-    """The tasks in their order, except that each comes behind its dependencies, as far as circles allow that."""
+def sort_dependencies_first(graph: DependencyGraph) -> list[str]:
+    """Return the tasks in their given order, except that each comes after its dependencies, as far as cycles allow."""
     seen, order = set[str](), list[str]()
     for first in graph:
         path = [] if first in seen else [(first, iter(graph[first]))]
@@ -92,12 +102,14 @@ def dependencies_first(graph: Graph) -> list[str]:
     return order
 
 
-def closing_circles(graph: Graph, optional: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
-    """Those ``optional`` pairs of a task and its dependency that must be left out; earlier ones are kept if possible.
+def find_cycle_closing_edges(graph: DependencyGraph, optional: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
+    """Return the ``optional`` pairs of a task and its dependency that must be left out to avoid cycles.
 
-    Without all of them, the graph must have no circle.
+    Keep earlier pairs if possible.
+
+    The graph must have no cycle once all optional pairs are removed.
     """
-    position = {name: number for number, name in enumerate(dependencies_first(graph))}
+    position = {name: number for number, name in enumerate(sort_dependencies_first(graph))}
     backwards = [(position[name], position[each]) for name in graph for each in graph[name]]
     backwards = [(low, high) for low, high in backwards if low <= high]
     if not backwards:
@@ -109,14 +121,14 @@ def closing_circles(graph: Graph, optional: Collection[tuple[str, str]]) -> set[
         kept[name].discard(other)
     left_out = set()
     for name, other in doubtful:
-        if _leads_to(kept, other, name):
+        if _is_reachable(kept, other, name):
             left_out.add((name, other))
         else:
             kept[name].add(other)
     return left_out
 
 
-def _leads_to(graph: Mapping[str, set[str]], start: str, end: str) -> bool:
+def _is_reachable(graph: Mapping[str, set[str]], start: str, end: str) -> bool:
     found, waiting = {start}, [start]
     while waiting and end not in found:
         new = graph.get(waiting.pop(), set()) - found
@@ -125,12 +137,14 @@ def _leads_to(graph: Mapping[str, set[str]], start: str, end: str) -> bool:
     return end in found
 
 
-def new_orders(names: Sequence[str], orders: Mapping[str, int], end: int) -> dict[str, int]:
-    """The ``order`` of each task that needs another, or has none yet, so that these tasks are in this sequence.
+def assign_order_values(names: Sequence[str], orders: Mapping[str, int], end: int) -> dict[str, int]:
+    """Return a new ``order`` for each task that has none or needs another, so that the tasks are in the sequence of
+    ``names``.
 
-    As many as possible keep theirs. Tasks behind the last of those are put behind ``end``, the end of the board.
+    As many tasks as possible keep their value. Tasks after the last of those are placed after ``end``, the end of the
+    board.
     """
-    staying = _longest_rising([name for name in names if name in orders], orders)
+    staying = _find_longest_increasing_subsequence([name for name in names if name in orders], orders)
     found, waiting, low = dict[str, int](), list[str](), 0
     for name in names:
         if name in staying and (distance := (orders[name] - low) // (len(waiting) + 1)) > 0:
@@ -138,11 +152,11 @@ def new_orders(names: Sequence[str], orders: Mapping[str, int], end: int) -> dic
             waiting, low = [], orders[name]
         else:
             waiting.append(name)
-    return found | {each: max(low, end) + ORDER_STEP * number for number, each in enumerate(waiting, 1)}
+    return found | {each: max(low, end) + TASK_ORDER_SPACING * number for number, each in enumerate(waiting, 1)}
 
 
-def _longest_rising(names: Sequence[str], orders: Mapping[str, int]) -> set[str]:
-    """A longest increasing subsequence, by patience sorting."""
+def _find_longest_increasing_subsequence(names: Sequence[str], orders: Mapping[str, int]) -> set[str]:
+    """Find a longest subsequence of tasks with increasing order values, by patience sorting."""
     ends, previous = list[str](), dict[str, str | None]()
     for name in names:
         length = bisect_left(ends, orders[name], key=orders.__getitem__)

@@ -1,4 +1,6 @@
-"""Validates plans as a whole, so that the board never gets a part of a wrong plan. It takes linear time."""
+"""Validates plans as a whole, so that the board never gets a part of an invalid plan. The validation takes linear
+time.
+"""
 
 from __future__ import annotations
 
@@ -8,43 +10,46 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from cluster.agents.policy.plans.model import Plan, PlanError, PlanItem, place
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.plans.model import Plan, PlanError, PlanItem, format_plan_location
+from cluster.agents.policy.text import format_name_list
 from swoosh import limits
 from swoosh.state import PRIORITY_LOWEST
 
 _TASK_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
 """A task is sent in one request, which also needs room for its envelope."""
-_CIRCLE_SHOWN = 8
+_SHOWN_CYCLE_ITEMS_MAX = 8
 
 
-def validate(plans: Sequence[Plan], known: Collection[str] = (), unfinished: int = 0) -> list[PlanItem]:
-    """The items of these plans for a board that has tasks with the ``known`` ids, ``unfinished`` of them unfinished.
+def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinished: int = 0) -> list[PlanItem]:
+    """Validate the plans and return their items.
 
-    The result has each id once, in the order of the plans. An item that the board knows by its former id has that id.
+    The board has tasks with the ``known`` ids, of which ``unfinished`` are unfinished.
+
+    The result has each id once, in the order of the plans. An item that the board knows by its former id gets that id.
     ``after`` names only open items and tasks on the board.
 
     Raises:
-        PlanError: two open items have one id, a dependency is unknown, items wait for each other, or a limit is passed.
+        PlanError: Two open items share an id, a dependency is unknown, dependencies form a cycle, or a limit is
+            exceeded.
     """
-    items = _by_id(_with_former_ids([item for plan in plans for item in plan.items], known))
-    _check_count([item for item in items.values() if item.is_open and item.id not in known], unfinished)
+    items = _index_items_by_id(_apply_former_ids([item for plan in plans for item in plan.items], known))
+    _check_task_count([item for item in items.values() if item.is_open and item.id not in known], unfinished)
     absent = {item.id for item in items.values() if not item.is_open and item.id not in known}
-    result = [_without(item, absent) for item in items.values()]
+    result = [_remove_absent_dependencies(item, absent) for item in items.values()]
     still_open = {item.id: item for item in result if item.is_open}
     for item in still_open.values():
         for name in item.after:
             if name not in items and name not in known:
                 cause = f"{item.id} waits for {name}, which is neither in the plan nor on the board; correct the id"
                 raise PlanError(item.file, item.line, f"{cause}, or add that task")
-        for cause in _passed_limits(item):
+        for cause in _find_limit_violations(item):
             raise PlanError(item.file, item.line, f"{item.id} {cause}")
-    _check_circles(still_open)
+    _check_no_cycles(still_open)
     return result
 
 
-def _with_former_ids(items: list[PlanItem], known: Collection[str]) -> list[PlanItem]:
-    """The items with the ids that the board already has for them. Dependencies may use either id."""
+def _apply_former_ids(items: list[PlanItem], known: Collection[str]) -> list[PlanItem]:
+    """Give each item the id that the board already has for it. Dependencies may use either id."""
     taken, renamed, current = {item.id for item in items}, dict[str, str](), dict[str, str]()
     for item in items:
         if item.former_id is None or item.former_id in taken:
@@ -63,31 +68,34 @@ def _with_former_ids(items: list[PlanItem], known: Collection[str]) -> list[Plan
     ]
 
 
-def _by_id(items: Sequence[PlanItem]) -> dict[str, PlanItem]:
-    """An open item replaces a finished one with its id, since lists often repeat what was done once."""
+def _index_items_by_id(items: Sequence[PlanItem]) -> dict[str, PlanItem]:
+    """Index the items by id, and raise ``PlanError`` if two open items share one.
+
+    An open item replaces a finished one with the same id, since lists often repeat finished work.
+    """
     found: dict[str, PlanItem] = {}
     for item in items:
         first = found.setdefault(item.id, item)
         if first is item or not item.is_open:
             continue
         if first.is_open:
-            other = f" (the other is at {place(first.file, first.line)})" if first.line else ""
+            other = f" (the other is at {format_plan_location(first.file, first.line)})" if first.line else ""
             cause = f"two open items are called {item.id}{other}; give one another id, in a checklist with {{#name}}"
             uses = Counter(each.id for each in items if each.is_open and each.id != item.id)
             if more := [name for name, count in uses.items() if count > 1]:
-                cause += f". The same holds for {listed(more)}"
+                cause += f". The same holds for {format_name_list(more)}"
             raise PlanError(item.file, item.line, cause)
         del found[item.id]
         found[item.id] = item
     return found
 
 
-def _without(item: PlanItem, absent: set[str]) -> PlanItem:
+def _remove_absent_dependencies(item: PlanItem, absent: set[str]) -> PlanItem:
     after = tuple(dict.fromkeys(name for name in item.after if name not in absent))
     return item if after == item.after else replace(item, after=after)
 
 
-def _check_count(new: Sequence[PlanItem], unfinished: int) -> None:
+def _check_task_count(new: Sequence[PlanItem], unfinished: int) -> None:
     room = max(limits.TASKS_MAX - unfinished, 0)
     if len(new) > room:
         held = f", and has {unfinished:,}" if unfinished else ""
@@ -99,8 +107,8 @@ def _check_count(new: Sequence[PlanItem], unfinished: int) -> None:
         )
 
 
-def _passed_limits(item: PlanItem) -> Iterator[str]:
-    """Why the board would refuse this item."""
+def _find_limit_violations(item: PlanItem) -> Iterator[str]:
+    """Yield the reasons for which the board would refuse this item."""
     if not item.title.strip():
         yield "has no title; say what should be done"
     if not 0 <= item.priority <= PRIORITY_LOWEST:
@@ -120,8 +128,11 @@ def _passed_limits(item: PlanItem) -> Iterator[str]:
             yield f"has {count:,} {what}, and a task may have {most:,}; {advice}"
 
 
-def _check_circles(items: Mapping[str, PlanItem]) -> None:
-    """A depth-first search without recursion, since a chain may be as long as the plan."""
+def _check_no_cycles(items: Mapping[str, PlanItem]) -> None:
+    """Raise ``PlanError`` if the dependencies form a cycle.
+
+    The depth-first search uses no recursion, since a chain may be as long as the plan.
+    """
     checked: set[str] = set()
     for first in items.values():
         path = {} if first.id in checked else {first.id: iter(first.after)}
@@ -132,16 +143,16 @@ def _check_circles(items: Mapping[str, PlanItem]) -> None:
                 checked.add(path.popitem()[0])
             elif name in path:
                 names = list(path)
-                raise _circle([items[each] for each in names[names.index(name) :]])
+                raise _build_cycle_error([items[each] for each in names[names.index(name) :]])
             else:
                 path[name] = iter(items[name].after)
 
 
-def _circle(items: Sequence[PlanItem]) -> PlanError:
+def _build_cycle_error(items: Sequence[PlanItem]) -> PlanError:
     first, names = items[0], [item.id for item in items]
     if len(names) == 1:
         return PlanError(first.file, first.line, f"{first.id} waits for itself; remove that dependency")
-    if len(names) > _CIRCLE_SHOWN:
-        names[_CIRCLE_SHOWN - 1 : -1] = [f"({len(names) - _CIRCLE_SHOWN} more)"]
+    if len(names) > _SHOWN_CYCLE_ITEMS_MAX:
+        names[_SHOWN_CYCLE_ITEMS_MAX - 1 : -1] = [f"({len(names) - _SHOWN_CYCLE_ITEMS_MAX} more)"]
     circle = " -> ".join([*names, first.id])
     return PlanError(first.file, first.line, f"tasks wait for each other in a circle: {circle}; remove one dependency")

@@ -1,4 +1,4 @@
-"""What `swoosh log` says about a step: who took it, which tasks it was about, and what came of it.
+"""Describes a step for `swoosh log`: who took it, which tasks it concerned, and what its result was.
 
 Under statechart 5, a WAL record has the ids, commits and verdicts of its step in ``logged_inputs``. Older records have
 only the sentences of their guards, most of which name the task.
@@ -10,15 +10,15 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.agents.policy.status.queue_status import checked_text, outcome_text
-from cluster.agents.policy.text import SHORT, listed, one_line
+from cluster.agents.policy.status.queue_status import describe_check_outcome, describe_check_subject
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_name_list, to_one_line
 
-Record = Mapping[str, Any]
-"""A WAL record as ``GET /wal`` sends it."""
+WalRecordJson = Mapping[str, Any]
+"""This is a WAL record in the form that ``GET /wal`` sends."""
 
-_TASK_IN_REASON = re.compile(r"^task ([a-z0-9-]+) (?:is|was|awaits) | has task ([a-z0-9-]+)$")
-_TASKS_NAMED = 5
-_VERBS = {
+_TASK_ID_IN_REASON_PATTERN = re.compile(r"^task ([a-z0-9-]+) (?:is|was|awaits) | has task ([a-z0-9-]+)$")
+_LISTED_TASKS_MAX = 5
+_VERB_BY_TRANSITION = {
     "TASKS_ADDED": "added",
     "TASK_EDITED": "edited",
     "TASKS_REVISED": "revised",
@@ -49,77 +49,84 @@ _VERBS = {
     "TASK_MERGE_MISSED": "reported a merge without the work of",
     "TASK_STEERED": "recorded what it has seen at the forge about",
 }
-_STEERING_VERBS = {
+_VERB_BY_STEERING_ACTION = {
     "message": "sent a message about",
     "answer": "answered the question of",
     "retry": "retried",
     "drop": "dropped",
 }
-_MERGER_STEPS = (
+_MERGER_TRANSITIONS = (
     *("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED"),
     *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
     *("BASE_FOLLOWED", "WORK_LOCATED", "TARGET_REBUILT", "TASK_MERGE_MISSED"),
 )
-"""The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
-_VERDICTS = {"approve": "approved", "reject": "rejected"}
+"""The merger of `swoosh up` signs these transitions with the user's key, so the key's name alone would be
+misleading.
+"""
+_VERB_BY_VERDICT = {"approve": "approved", "reject": "rejected"}
 
 
-def signer_of(record: Record) -> str:
-    """The principal in whose name a step was taken."""
+def get_acting_principal(record: WalRecordJson) -> str:
+    """Return the principal in whose name a step was taken."""
     return str(record.get("on_behalf_of") or record["signer"])
 
 
-def tasks_of(record: Record) -> list[str]:
-    """The tasks that a step was about, as far as its record names them."""
+def list_record_tasks(record: WalRecordJson) -> list[str]:
+    """List the tasks that a step concerned, as far as its record names them."""
     if (logged := record.get("logged_inputs")) is not None:
         one = [logged[name] for name in ("task", "fails_with") if name in logged]
         return [*one, *logged.get("tasks", ()), *logged.get("submissions", ())]
-    if record["transition_name"] not in _VERBS:
+    if record["transition_name"] not in _VERB_BY_TRANSITION:
         return []
     reasons = (reason for outcome in record["guard_outcomes"] for reason in outcome.get("reasons", ()))
-    return [found[1] or found[2] for found in map(_TASK_IN_REASON.search, reasons) if found][:1]
+    return [found[1] or found[2] for found in map(_TASK_ID_IN_REASON_PATTERN.search, reasons) if found][:1]
 
 
-def lacks_task(record: Record) -> bool:
-    """Whether a step was about tasks, but its record does not say which."""
-    return record["transition_name"] in _VERBS and not tasks_of(record)
+def lacks_task_id(record: WalRecordJson) -> bool:
+    """Return whether a step concerned tasks, but its record does not say which."""
+    return record["transition_name"] in _VERB_BY_TRANSITION and not list_record_tasks(record)
 
 
-def describe(record: Record, names: Mapping[str, str]) -> str:
-    """Who did what, such as ``pat rejected parser``. ``names`` has the registered name of each principal."""
-    who, logged = names.get(signer_of(record), ""), record.get("logged_inputs", {})
+def describe_log_record(record: WalRecordJson, names: Mapping[str, str]) -> str:
+    """Describe who did what, such as ``pat rejected parser``. ``names`` maps each principal to its registered name."""
+    who, logged = names.get(get_acting_principal(record), ""), record.get("logged_inputs", {})
     step, agent = record["transition_name"], logged.get("agent") or logged.get("by")
-    if step in _MERGER_STEPS or (step == "TASK_REOPENED" and logged.keys() & {"failed", "conflict"}):
+    if step in _MERGER_TRANSITIONS or (step == "TASK_REOPENED" and logged.keys() & {"failed", "conflict"}):
         agent = "merger"
     if agent and agent != who:
         who = f"{agent} ({who})" if who else agent
-    return one_line(f"{who} {_action(record)}")
+    return to_one_line(f"{who} {_describe_action(record)}")
 
 
-def _action(record: Record) -> str:
-    step, logged, tasks = record["transition_name"], record.get("logged_inputs", {}), tasks_of(record)
+def _describe_action(record: WalRecordJson) -> str:
+    step, logged, tasks = record["transition_name"], record.get("logged_inputs", {}), list_record_tasks(record)
     match step:
         case "CHECK_STARTED":
-            return f"began to check {checked_text(logged['purpose'], tasks)}"
+            return f"began to check {describe_check_subject(logged['purpose'], tasks)}"
         case "CHECK_FINISHED":
-            result = outcome_text(logged["outcome"], logged.get("output", ""), logged.get("duration_ms", 0))
-            return f"checked {checked_text(logged['purpose'], tasks)}: {result}"
+            result = describe_check_outcome(logged["outcome"], logged.get("output", ""), logged.get("duration_ms", 0))
+            return f"checked {describe_check_subject(logged['purpose'], tasks)}: {result}"
         case "TARGET_MOVED":
-            foreign = listed([commit[:SHORT] for commit in logged.get("foreign", ())], _TASKS_NAMED)
-            moved = f"recorded {logged['branch']} at {logged['commit'][:SHORT]}"
+            foreign = format_name_list(
+                [commit[:SHORT_COMMIT_DIGITS] for commit in logged.get("foreign", ())], _LISTED_TASKS_MAX
+            )
+            moved = f"recorded {logged['branch']} at {logged['commit'][:SHORT_COMMIT_DIGITS]}"
             return f"{moved}; not through the merge queue: {foreign}" if foreign else moved
         case "TARGET_RESET":
-            reset = f"reset {logged['branch']} from {logged['discarded'][:SHORT]} to {logged['commit'][:SHORT]}"
+            reset = (
+                f"reset {logged['branch']} from {logged['discarded'][:SHORT_COMMIT_DIGITS]} to "
+                f"{logged['commit'][:SHORT_COMMIT_DIGITS]}"
+            )
             verb = "dropped" if logged.get("drop") else "reopened"
-            return f"{reset} and {verb} {listed(tasks, _TASKS_NAMED)}" if tasks else reset
+            return f"{reset} and {verb} {format_name_list(tasks, _LISTED_TASKS_MAX)}" if tasks else reset
         case "BASE_FOLLOWED":
-            return f"saw {logged['branch']} at {logged['commit'][:SHORT]}"
+            return f"saw {logged['branch']} at {logged['commit'][:SHORT_COMMIT_DIGITS]}"
         case "WORK_LOCATED":
             return "recorded which commits have merged work"
         case "TARGET_REBUILD_REQUESTED":
             return "asked for the target to be rebuilt"
         case "TARGET_REBUILT":
-            return f"rebuilt {logged['branch']} on {logged['base'][:SHORT]}"
+            return f"rebuilt {logged['branch']} on {logged['base'][:SHORT_COMMIT_DIGITS]}"
         case "MERGE_WARNING_RAISED" | "MERGE_WARNING_CLEARED":
             verb = "raised" if step == "MERGE_WARNING_RAISED" else "cleared"
             return f"{verb} the warning {logged['code']}" + (f" for {tasks[0]}" if tasks else "")
@@ -128,7 +135,7 @@ def _action(record: Record) -> str:
         case "RECORDS_REMOVED":
             return f"{'archived' if logged.get('archived') else 'deleted'} the records up to {logged['seq']}"
         case "TASKS_REMOVED" | "RESULTS_REMOVED":
-            return f"{'archived' if logged.get('archived') else 'deleted'} {listed(tasks, _TASKS_NAMED)}"
+            return f"{'archived' if logged.get('archived') else 'deleted'} {format_name_list(tasks, _LISTED_TASKS_MAX)}"
         case "PROJECT_ERASED":
             return "erased the project"
         case "BUDGETS_SET":
@@ -144,21 +151,25 @@ def _action(record: Record) -> str:
             return f"chose delivery by pull request at {forge}" if forge else "ended the delivery by pull request"
         case "TASK_DELIVERED":
             how = "recorded the closed pull request" if logged.get("closed") else "delivered to pull request"
-            return f"{how} {logged['number']}: {logged['task']} as {logged['commit'][:SHORT]}"
-        case "TASK_STEERED" if logged["action"] in _STEERING_VERBS:
-            return f"{_STEERING_VERBS[logged['action']]} {logged['task']}"
-        case _ if step in _VERBS:
-            verb = "reviewed" if logged.get("role") == "review" else _VERDICTS.get(logged.get("verdict"), _VERBS[step])
-            named = logged.get("task") or listed(tasks, _TASKS_NAMED)
-            return f"{verb} {named or ('tasks' if step == 'TASKS_ADDED' else 'a task')}{_result(logged)}"
+            return f"{how} {logged['number']}: {logged['task']} as {logged['commit'][:SHORT_COMMIT_DIGITS]}"
+        case "TASK_STEERED" if logged["action"] in _VERB_BY_STEERING_ACTION:
+            return f"{_VERB_BY_STEERING_ACTION[logged['action']]} {logged['task']}"
+        case _ if step in _VERB_BY_TRANSITION:
+            verb = (
+                "reviewed"
+                if logged.get("role") == "review"
+                else _VERB_BY_VERDICT.get(logged.get("verdict"), _VERB_BY_TRANSITION[step])
+            )
+            named = logged.get("task") or format_name_list(tasks, _LISTED_TASKS_MAX)
+            return f"{verb} {named or ('tasks' if step == 'TASKS_ADDED' else 'a task')}{_format_result_suffix(logged)}"
         case _:
             return ""
 
 
-def _result(logged: Mapping[str, Any]) -> str:
-    """What else the record of a step about one task says."""
+def _format_result_suffix(logged: Mapping[str, Any]) -> str:
+    """Format the further details in the record of a step about one task, such as its commit or outcome."""
     if commit := logged.get("merged") or logged.get("commit"):
-        return f" as {commit[:SHORT]}"
+        return f" as {commit[:SHORT_COMMIT_DIGITS]}"
     if other := logged.get("fails_with"):
         return f": it fails the check together with {other}"
     if logged.get("role") == "review":

@@ -1,107 +1,113 @@
-"""What has changed on a board, in one line for each task: the running output of `swoosh up`."""
+"""Describes the changes on a board in one line per task, for the running output of `swoosh up`."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from cluster.agents.policy.plans.goals import standing
+from cluster.agents.policy.plans.goals import describe_goal_status
 from cluster.agents.policy.status.task_status import (
-    Asked,
-    Asking,
-    Checking,
-    Completed,
-    Delayed,
-    Delivered,
-    Dropped,
+    AgentWorking,
+    AwaitingForgeMerge,
+    BeingChecked,
+    CompletedWithoutMerge,
+    DroppedStatus,
+    EndedWithQuestion,
+    GoalPlanned,
     InReview,
-    Merged,
+    MergeDelayed,
+    MergedStatus,
     OutOfTries,
-    Planned,
     PlanProposed,
-    Queued,
-    Stuck,
-    Working,
-    last_return,
-    status_of,
+    QueuedForMerge,
+    RunningAgentAsks,
+    StuckUntilRetry,
+    derive_task_status,
+    find_last_return,
 )
-from cluster.agents.policy.status.task_wording import MANY, cause_text, next_step, return_text, why_stuck
-from cluster.agents.policy.text import SHORT, counted, one_line, short_line
-from swoosh.client.task_index import changed_tasks
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.status.task_wording import (
+    LISTED_NEW_TASKS_MAX,
+    describe_last_return,
+    explain_status_wait,
+    explain_stuck_status,
+    suggest_next_command,
+)
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_one_line, to_short_line
+from swoosh.client.task_index import find_changed_tasks
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskState
 
 
-def news(before: Seen, after: Seen, agents: Collection[str] = ()) -> Iterator[str]:
-    """One sentence for each task that is new or has changed its state, asks something, or has trouble in review.
+def describe_board_changes(before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str] = ()) -> Iterator[str]:
+    """Yield one sentence for each task that is new, has changed its state, asks a question, or has a problem in review.
 
-    What the ``agents`` say themselves is left out: that they take, submit or give back a task.
+    Leave out the events that the ``agents`` report themselves: taking, submitting or giving back a task.
     """
-    changed = {name: task for name, task in changed_tasks(before.tasks, after.tasks).items() if not task.removed}
+    changed = {name: task for name, task in find_changed_tasks(before.tasks, after.tasks).items() if not task.removed}
     new = sum(name not in before.tasks for name in changed)
-    if new > MANY:
+    if new > LISTED_NEW_TASKS_MAX:
         yield f"{new} new tasks"
     for name, task in changed.items():
         is_new = name not in before.tasks
-        if is_new and new <= MANY:
-            yield f"new task {name}: {one_line(task.title)}"
-        if task.state != TaskState.OPEN if is_new else _is_news(name, before, after, agents):
-            yield sentence(name, after)
+        if is_new and new <= LISTED_NEW_TASKS_MAX:
+            yield f"new task {name}: {to_one_line(task.title)}"
+        if task.state != TaskState.OPEN if is_new else _is_change_worth_reporting(name, before, after, agents):
+            yield describe_task_progress(name, after)
 
 
-def _is_news(name: str, before: Seen, after: Seen, agents: Collection[str]) -> bool:
+def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSnapshot, agents: Collection[str]) -> bool:
     old, task = before.tasks[name], after.tasks[name]
     has_moved = (old.state, old.claims, old.failures) != (task.state, task.claims, task.failures)
     if task.state == TaskState.OPEN:
         return has_moved and not (old.state == TaskState.CLAIMED and old.agent in agents)
-    match status_of(name, before), status_of(name, after):
-        case _, Working() | InReview(holds=()) if task.agent in agents:
+    match derive_task_status(name, before), derive_task_status(name, after):
+        case _, AgentWorking() | InReview(holds=()) if task.agent in agents:
             return False
         case _ if has_moved:
             return True
-        case was, Asking() as now:
+        case was, RunningAgentAsks() as now:
             return now != was
-        case was, Delivered():
-            return not isinstance(was, Delivered)
+        case was, AwaitingForgeMerge():
+            return not isinstance(was, AwaitingForgeMerge)
         case InReview() as was, InReview() as now:
-            return _review_trouble(now) not in ([], _review_trouble(was))
+            return _get_last_review_problem(now) not in ([], _get_last_review_problem(was))
         case _:
             return False
 
 
-def _review_trouble(status: InReview) -> list[tuple[str, str, str]]:
+def _get_last_review_problem(status: InReview) -> list[tuple[str, str, str]]:
     return [(each.owner, each.outcome, each.cause) for each in status.undecided[-1:]]
 
 
-def sentence(name: str, board: Seen) -> str:
-    """Where a task stands."""
-    task, status = board.tasks[name], status_of(name, board)
-    agent, why, step = one_line(task.agent), cause_text(status), next_step(name, task, status)
+def describe_task_progress(name: str, board: BoardSnapshot) -> str:
+    """Describe the current status of a task in one sentence."""
+    task, status = board.tasks[name], derive_task_status(name, board)
+    agent, why, step = to_one_line(task.agent), explain_status_wait(status), suggest_next_command(name, task, status)
     match status:
-        case Working(is_planning):
+        case AgentWorking(is_planning):
             return f"{agent} {'plans' if is_planning else 'works on'} {name}"
-        case Asking():
+        case RunningAgentAsks():
             return f"{name} needs you, {why} (`{step}`)"
-        case Asked(question):
-            return f"{name} needs you, the agent asks: {short_line(question)} (`{step}`)"
-        case OutOfTries() | Stuck():
-            return f"{name} needs you, it {why_stuck(status)} (`swoosh task show {name}`)"
+        case EndedWithQuestion(question):
+            return f"{name} needs you, the agent asks: {to_short_line(question)} (`{step}`)"
+        case OutOfTries() | StuckUntilRetry():
+            return f"{name} needs you, it {explain_stuck_status(status)} (`swoosh task show {name}`)"
         case PlanProposed(tasks):
-            return f"{name} needs you, {agent} proposes {counted(len(tasks), 'task')} (`{step}`)"
+            return f"{name} needs you, {agent} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
         case InReview() if why:
             return f"{agent} has done {name}; {why} (`swoosh task show {name}`)"
         case InReview():
             return f"{agent} has done {name}; somebody else must look at it"
-        case Planned():
-            return standing(name, task)
-        case Completed():
+        case GoalPlanned():
+            return describe_goal_status(name, task)
+        case CompletedWithoutMerge():
             return f"{name} is accepted"
-        case Queued() | Checking() | Delayed():
+        case QueuedForMerge() | BeingChecked() | MergeDelayed():
             return f"{name} is accepted and waits to be merged"
-        case Merged(commit):
-            return f"{name} is merged as {commit[:SHORT]}"
-        case Dropped(reason):
-            return f"{name} is dropped: {short_line(reason)}"
+        case MergedStatus(commit):
+            return f"{name} is merged as {commit[:SHORT_COMMIT_DIGITS]}"
+        case DroppedStatus(reason):
+            return f"{name} is dropped: {to_short_line(reason)}"
         case _ if task.state == TaskState.OPEN:
-            return f"{name} is open again: {return_text(last_return(task))}"
+            return f"{name} is open again: {describe_last_return(find_last_return(task))}"
         case _:
             return f"{name} {why}"

@@ -1,8 +1,8 @@
-"""Whether two tasks are expected to touch the same files.
+"""Decides whether two tasks are expected to touch the same files.
 
-A hint is a path from the top of the repository, which may be a folder, or a pattern with ``*`` or ``?``. Of a pattern,
-only what stands before its first wildcard and after its last one is compared. So in doubt, two hints overlap. That
-costs little, because hints only change the order of tasks.
+A hint is a path from the top of the repository, which may be a folder, or a pattern with ``*`` or ``?``. Only the text
+before a pattern's first wildcard and after its last one is compared. So in doubt, two hints overlap. That costs little,
+because hints only change the order of tasks.
 """
 
 from __future__ import annotations
@@ -13,59 +13,66 @@ from typing import NamedTuple
 
 from swoosh.state import BoardTask
 
-_WILDCARD = re.compile(r"[*?]")
+_WILDCARD_PATTERN = re.compile(r"[*?]")
 
 
-class _Hint(NamedTuple):
-    """The paths that it names begin with ``start`` if a slash is added to them, and end with ``end``."""
+class _FileHint(NamedTuple):
+    """Represents a file hint by a prefix and a suffix.
+
+    A matching path ends with ``end``, and begins with ``start`` once a slash is added to it.
+    """
 
     start: str
     end: str
     is_pattern: bool
 
     @classmethod
-    def of(cls, text: str) -> _Hint:
+    def from_text(cls, text: str) -> _FileHint:
         path = "/".join(part for part in text.strip().split("/") if part not in ("", "."))
-        first, *rest = _WILDCARD.split(f"/{path}")
+        first, *rest = _WILDCARD_PATTERN.split(f"/{path}")
         end = rest[-1] if rest else first
         is_file = "." in end.rpartition("/")[2] and not text.endswith("/")
         return cls(first if rest else f"{first.rstrip('/')}/", end if is_file else "", bool(rest))
 
-    def includes_some_of(self, other: _Hint) -> bool:
+    def may_contain(self, other: _FileHint) -> bool:
         if not other.start.startswith(self.start):
             return False
         return not self.is_pattern or self.end.endswith(other.end) or other.end.endswith(self.end)
 
-    def folders(self) -> Iterator[str]:
-        """Each beginning of ``start`` that ends with a slash."""
+    def iter_folder_prefixes(self) -> Iterator[str]:
+        """Yield each prefix of ``start`` that ends with a slash."""
         return (self.start[: place + 1] for place, letter in enumerate(self.start) if letter == "/")
 
 
 class ExpectedFiles:
-    """The files that some tasks are expected to touch: those in their hints, and those in which they had conflicts."""
+    """Holds the files that some tasks are expected to touch: those in their hints, and those in which they had
+    conflicts.
+    """
 
     def __init__(self, tasks: Iterable[BoardTask]) -> None:
-        self._hints = [_Hint.of(text) for text in {text for task in tasks for text in _hints_of(task)}]
+        self._hints = [
+            _FileHint.from_text(text) for text in {text for task in tasks for text in _list_file_hints(task)}
+        ]
         self._patterns = [hint for hint in self._hints if hint.is_pattern]
         self._paths = {hint.start for hint in self._hints if not hint.is_pattern}
-        self._folders = {folder for hint in self._hints for folder in hint.folders()}
+        self._folders = {folder for hint in self._hints for folder in hint.iter_folder_prefixes()}
         self._answers: dict[str, bool] = {}
 
-    def overlap(self, task: BoardTask) -> bool:
-        """Whether this task is expected to touch one of them."""
-        return bool(self._hints) and any(map(self._has, _hints_of(task)))
+    def overlaps_task(self, task: BoardTask) -> bool:
+        """Return whether this task is expected to touch one of these files."""
+        return bool(self._hints) and any(map(self._overlaps_hint, _list_file_hints(task)))
 
-    def _has(self, text: str) -> bool:
+    def _overlaps_hint(self, text: str) -> bool:
         if text not in self._answers:
-            hint = _Hint.of(text)
+            hint = _FileHint.from_text(text)
             others = self._hints if hint.is_pattern else self._patterns
             self._answers[text] = (
                 (not hint.is_pattern and hint.start in self._folders)
-                or not self._paths.isdisjoint(hint.folders())
-                or any(hint.includes_some_of(other) or other.includes_some_of(hint) for other in others)
+                or not self._paths.isdisjoint(hint.iter_folder_prefixes())
+                or any(hint.may_contain(other) or other.may_contain(hint) for other in others)
             )
         return self._answers[text]
 
 
-def _hints_of(task: BoardTask) -> tuple[str, ...]:
+def _list_file_hints(task: BoardTask) -> tuple[str, ...]:
     return (task.files or ()) + (task.conflicts or ())

@@ -6,27 +6,27 @@ approvals, members take turns: every one of them can tell from the board whose t
 
 from __future__ import annotations
 
-from cluster.agents.policy.scheduling.routing import Workers, worker_pool
+from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from swoosh.board_council import Attendance, BoardCouncil, Seat, role_label
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, BoardTask
 
 TURN_MS = 30 * 60_000
 """A submission that has waited this long may be reviewed by any member, in case the chosen ones pass over it."""
 
 
-def add_members(board: Seen, workers: Workers) -> Workers:
+def add_members(board: BoardSnapshot, workers: PresentWorkers) -> PresentWorkers:
     """Return the workers together with the members who are present, each with the label of its role."""
     if board.council is None:
         return workers
     present = (
         seat for seat in board.council.seats if seat.attendance in (Attendance.AVAILABLE, Attendance.UNAVAILABLE)
     )
-    pools = (worker_pool((*seat.labels, role_label(seat.role))) for seat in present)
-    return Workers([*workers.pools, *pools], workers.now_ms)
+    pools = (build_own_worker_pool((*seat.labels, role_label(seat.role))) for seat in present)
+    return PresentWorkers([*workers.pools, *pools], workers.now_ms)
 
 
-def list_tasks_without_member(board: Seen) -> list[str]:
+def list_tasks_without_member(board: BoardSnapshot) -> list[str]:
     """Return the tasks that could begin, but are for a role that no agent has or claims."""
     council = board.council
     if council is None:
@@ -40,7 +40,7 @@ def has_agent_for(council: BoardCouncil, task: BoardTask) -> bool:
     return any(seat.principal and all(role == seat.role for role in roles) for seat in council.seats)
 
 
-def may_claim(board: Seen, principal: str, name: str) -> bool:
+def may_claim(board: BoardSnapshot, principal: str, name: str) -> bool:
     """Say whether this member should claim the ready task now.
 
     A goal waits until the content has been scanned and the setup has passed, since both may stop the project.
@@ -53,7 +53,7 @@ def may_claim(board: Seen, principal: str, name: str) -> bool:
     return any(seat.principal == principal for seat in council.list_preferred_workers(task))
 
 
-def may_review(board: Seen, principal: str, name: str) -> bool:
+def may_review(board: BoardSnapshot, principal: str, name: str) -> bool:
     """Say whether it is this member's turn to review the submission."""
     council, task = board.council, board.tasks[name]
     if council is None or council.is_held:

@@ -31,199 +31,215 @@ from itertools import chain, filterfalse, takewhile
 
 from cluster.agents.policy.scheduling import members
 from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
-from cluster.agents.policy.scheduling.review_limits import is_undecided
-from cluster.agents.policy.scheduling.routing import Workers
-from cluster.agents.policy.scheduling.upcoming import Upcoming, upcoming
-from cluster.agents.policy.submissions.unpushed import is_due
+from cluster.agents.policy.scheduling.review_limits import is_review_undecided
+from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.scheduling.upcoming import UpcomingTask, find_upcoming_tasks
+from cluster.agents.policy.submissions.unpushed import is_push_due
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil
-from swoosh.client.task_index import Group, best_first, index_of
-from swoosh.client.tasks import Seen
+from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_rank
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.limits import DEPENDENCIES_MAX
 from swoosh.regions.board.dependencies import depends_on
 from swoosh.regions.board.fields import AFTER_MAX
 from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
-INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
-"""Outcomes that say nothing about the task."""
-_WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, *WaitCause)
-"""A task that is stuck for one of these has not failed, and goes on as soon as a person says so."""
+INCONCLUSIVE_OUTCOMES = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
+"""These outcomes say nothing about the task."""
+_AWAITING_PERSON_OUTCOMES = (AttemptOutcome.QUESTION, *WaitCause)
+"""A task that is stuck with one of these outcomes has not failed, and continues as soon as a person allows it."""
 
 
-class Offers:
-    """What one board offers to agents. Each answer is computed once, however many agents ask.
+class AvailableWork:
+    """Computes the tasks and reviews that one board offers to agents.
+
+    Each result is computed once, however many agents ask.
 
     ``has_reviewers`` says that reviewing agents are present, so a submission need not wait for a person.
     """
 
-    def __init__(self, board: Seen, workers: Workers | None = None, *, has_reviewers: bool = False) -> None:
+    def __init__(
+        self, board: BoardSnapshot, workers: PresentWorkers | None = None, *, has_reviewers: bool = False
+    ) -> None:
         self.board, self._workers, self._has_reviewers = board, workers, has_reviewers
         self._expected: dict[frozenset[str], ExpectedFiles] = {}
 
     @cached_property
-    def claimable(self) -> list[str]:
-        """As the function ``claimable``."""
-        return claimable(self.board, self._workers)
+    def claimable_tasks(self) -> list[str]:
+        """This caches the result of ``list_claimable_tasks`` for this board."""
+        return list_claimable_tasks(self.board, self._workers)
 
-    def for_pool(self, pool: AgentPool, chosen: Collection[str] = (), principal: str = "") -> Iterator[str]:
+    def iter_tasks_for_pool(self, pool: AgentPool, chosen: Collection[str] = (), principal: str = "") -> Iterator[str]:
         """The tasks that a worker of this pool should claim now, the best first. Others are about to claim ``chosen``.
 
         Only as many tasks are examined as it takes to find those that the caller asks for. In a council, the
         seat of the worker's ``principal`` decides in place of the pool.
         """
-        tasks, workers, overlapping = self.board.tasks, self._workers or Workers([pool], 0), []
+        tasks, workers, overlapping = self.board.tasks, self._workers or PresentWorkers([pool], 0), []
         has_council = self.board.council is not None
-        for name in self.claimable:
+        for name in self.claimable_tasks:
             if not (
                 members.may_claim(self.board, principal, name) if has_council else workers.may_take(pool, tasks[name])
             ):
                 continue
-            if self._in_use(frozenset(chosen)).overlap(tasks[name]):
+            if self._get_files_in_use(frozenset(chosen)).overlaps_task(tasks[name]):
                 overlapping.append(name)
             else:
                 yield name
         yield from overlapping
 
-    def without_waiting(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
-        """The first of these tasks that a pool with so many ``idle`` workers can take, and still keep one worker free
-        for each upcoming task that goes before them."""
+    def reserve_workers_for_upcoming(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
+        """Return the leading tasks that a pool with this many ``idle`` workers can take while it keeps one worker
+        free for each better upcoming task.
+        """
         tasks, workers = self.board.tasks, self._workers
-        if workers is None or len(self._upcoming) < idle:
+        if workers is None or len(self._upcoming_tasks) < idle:
             return names
-        index, awaited = index_of(tasks), [each for each in self._upcoming if workers.may_take(pool, tasks[each.name])]
+        index, awaited = (
+            get_task_index(tasks),
+            [each for each in self._upcoming_tasks if workers.may_take(pool, tasks[each.name])],
+        )
         size = max(pool.size, sum(each.size for each in workers.pools if each.available))
-        ranks, per_worker = index.ranks(tasks), len(index.names(Group.UNFINISHED)) / size
+        ranks, per_worker = index.get_ranks(tasks), len(index.get_task_names(TaskGroup.UNFINISHED)) / size
 
         def leaves_enough(name: str) -> bool:
-            is_redone = _waits_as(tasks[name], AttemptOutcome.CONFLICT)
-            return is_redone or sum(each.goes_before(ranks[name], per_worker) for each in awaited) < idle
+            is_redone = _has_wait_outcome(tasks[name], AttemptOutcome.CONFLICT)
+            return is_redone or sum(each.outranks(ranks[name], per_worker) for each in awaited) < idle
 
         return takewhile(leaves_enough, names)
 
     @property
-    def waits_until_ms(self) -> int | None:
+    def upcoming_deadline_ms(self) -> int | None:
         """When the first upcoming task is no longer worth waiting for, or a council's work window opens. None if
         neither is awaited."""
         if (council := self.board.council) and council.phase == "WORK" and self._workers:
             opens_in_ms = council.openings["work"].opens_in_ms
             return self._workers.now_ms + opens_in_ms if opens_in_ms else None
-        return min((each.until_ms for each in self._upcoming), default=None)
+        return min((each.until_ms for each in self._upcoming_tasks), default=None)
 
     @cached_property
-    def _upcoming(self) -> list[Upcoming]:
+    def _upcoming_tasks(self) -> list[UpcomingTask]:
         if self.board.council:  # a task that becomes ready joins a later plan
             return []
         board, states = self.board, [TaskState.ACCEPTED, *[TaskState.DONE] * self._has_reviewers]
         active = {name: board.tasks[name] for name in board.active}
         submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board))
-        return list(upcoming(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
+        return list(find_upcoming_tasks(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
 
-    def without_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
-        """Those of the tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
-        files = self._in_use(frozenset(chosen))
-        return [name for name in names if not files.overlap(self.board.tasks[name])]
+    def exclude_overlapping_tasks(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
+        """Return those tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
+        files = self._get_files_in_use(frozenset(chosen))
+        return [name for name in names if not files.overlaps_task(self.board.tasks[name])]
 
     @property
     def depends_on_pools(self) -> bool:
-        """Whether it can change the offers if a pool comes, goes or pauses."""
-        index = index_of(self.board.tasks)
-        return bool(self.board.council or index.ready_by_labels or index.names(Group.FAILED))
+        """Return whether the available work can change when a pool joins, leaves or pauses."""
+        index = get_task_index(self.board.tasks)
+        return bool(self.board.council or index.ready_tasks_by_labels or index.get_task_names(TaskGroup.FAILED))
 
-    def _in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
+    def _get_files_in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
         if chosen not in self._expected:
             tasks = self.board.tasks
             unmerged = (tasks[name] for name in chain(self.board.active, chosen))
             self._expected[chosen] = ExpectedFiles(task for task in unmerged if task.state != TaskState.STUCK)
         return self._expected[chosen]
 
-    def claimed_by(self, principal: str) -> list[str]:
-        """The tasks that this agent has claimed."""
-        return self._claims.get(principal, [])
+    def list_claimed_tasks(self, principal: str) -> list[str]:
+        """List the tasks that this agent has claimed."""
+        return self._claims_by_owner.get(principal, [])
 
-    def reviewable(self, principal: str) -> list[str]:
-        """The submissions that await a verdict which this agent may give, the most urgent first."""
-        tasks = self._submissions.items()
+    def list_reviewable_tasks(self, principal: str) -> list[str]:
+        """List the submissions that await a verdict which this agent may give, the most urgent first."""
+        tasks = self._reviewable_submissions.items()
         if self.board.council:
             return [name for name, _ in tasks if members.may_review(self.board, principal, name)]
         return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
 
     @cached_property
-    def _claims(self) -> dict[str, list[str]]:
+    def _claims_by_owner(self) -> dict[str, list[str]]:
         claims: dict[str, list[str]] = {}
-        for name in self.board.in_state(TaskState.CLAIMED):
+        for name in self.board.list_in_states(TaskState.CLAIMED):
             claims.setdefault(self.board.tasks[name].owner, []).append(name)
         return claims
 
     @cached_property
-    def _submissions(self) -> dict[str, BoardTask]:
-        names = best_first(self.board.tasks, self.board.in_state(TaskState.DONE))
+    def _reviewable_submissions(self) -> dict[str, BoardTask]:
+        names = sort_by_rank(self.board.tasks, self.board.list_in_states(TaskState.DONE))
         tasks = {name: self.board.tasks[name] for name in names}
         return {name: task for name, task in tasks.items() if not _is_closed_to_agents(task, self.board.rules)}
 
 
-def merges(board: Seen) -> int:
-    """How many tasks are finished. This is the clock by which blocked tasks wait."""
+def count_finished_tasks(board: BoardSnapshot) -> int:
+    """Count the finished tasks. Blocked tasks measure their wait by this number."""
     return board.totals.finished
 
 
-def claimable(board: Seen, workers: Workers | None = None) -> list[str]:
+def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkers | None = None) -> list[str]:
     """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part.
 
     In a council, they include those that wait for a plan or its window.
     """
-    now, tasks = merges(board), board.tasks
+    now, tasks = count_finished_tasks(board), board.tasks
     workers = workers and members.add_members(board, workers)
-    left_out = set(_redone_later(board, workers)).union(*workers.cannot_take(board).values() if workers else ())
+    left_out = set(_map_postponed_conflicts(board, workers)).union(
+        *workers.find_tasks_lacking_workers(board).values() if workers else ()
+    )
     left_out.update(members.list_tasks_without_member(board))
-    ready = best_first(tasks, _without(board.ready, left_out))
-    waiting = best_first(tasks, filterfalse(left_out.__contains__, index_of(tasks).names(Group.WAITING)))
-    asleep = {name for name in waiting if _wakes_at(tasks[name]) > now}
-    awake = _without(ready, asleep)
-    if any(not _waits_as(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _is_busy(board):
-        conflicted = [name for name in waiting if _waits_as(tasks[name], AttemptOutcome.CONFLICT)]
-        return conflicted + _without(awake, set(conflicted))
-    untried = [name for name in ready if name not in asleep or not _gave_up_at(tasks[name], now)]
-    if untried or any(_next_to_merge(board, now)):
-        return sorted(untried, key=lambda name: _wakes_at(tasks[name]))
+    ready = sort_by_rank(tasks, _exclude_tasks(board.ready, left_out))
+    waiting = sort_by_rank(
+        tasks, filterfalse(left_out.__contains__, get_task_index(tasks).get_task_names(TaskGroup.WAITING))
+    )
+    asleep = {name for name in waiting if _get_unblock_merge_count(tasks[name]) > now}
+    awake = _exclude_tasks(ready, asleep)
+    if any(not _has_wait_outcome(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _has_work_under_way(
+        board
+    ):
+        conflicted = [name for name in waiting if _has_wait_outcome(tasks[name], AttemptOutcome.CONFLICT)]
+        return conflicted + _exclude_tasks(awake, set(conflicted))
+    untried = [name for name in ready if name not in asleep or not _has_given_up_at(tasks[name], now)]
+    if untried or any(_iter_next_merge_candidates(board, now)):
+        return sorted(untried, key=lambda name: _get_unblock_merge_count(tasks[name]))
     return ready  # nothing can help them any more: from now on, giving up costs a try
 
 
-def _without(names: list[str], left_out: set[str]) -> list[str]:
+def _exclude_tasks(names: list[str], left_out: set[str]) -> list[str]:
     return list(filterfalse(left_out.__contains__, names)) if left_out else names
 
 
-def reviewable(board: Seen, principal: str) -> list[str]:
-    """The submissions that await a verdict which this agent may give."""
-    return Offers(board).reviewable(principal)
+def list_reviewable_submissions(board: BoardSnapshot, principal: str) -> list[str]:
+    """List the submissions that await a verdict which this agent may give."""
+    return AvailableWork(board).list_reviewable_tasks(principal)
 
 
 def needs_a_person(task: BoardTask, rules: TaskRules, council: BoardCouncil | None = None) -> bool:
-    """Whether the task is stuck, or has a submission that agents may not review, or could not decide on."""
+    """Return whether the task is stuck, or has a submission that agents may not review or could not decide on."""
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
     if council and council.is_approved(task, rules):
         return False
     lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
-    return lacks_reviewers or is_undecided(task, rules) or _is_closed_to_agents(task, rules)
+    return lacks_reviewers or is_review_undecided(task, rules) or _is_closed_to_agents(task, rules)
 
 
 def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
-    """Whether the submission is held for a person or not pushed, or its task has no budget left for a review."""
+    """Return whether the submission is held for a person or not pushed, or its task has no budget left for a review."""
     return bool(task.holds or task.awaited_push or budgets.task_spent(rules, task))
 
 
-def only_a_person_can_help(board: Seen, workers: Workers | None = None) -> bool:
-    """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
+def only_a_person_can_help(board: BoardSnapshot, workers: PresentWorkers | None = None) -> bool:
+    """Return whether agents and mergers can do nothing more now. That is also true if all tasks are finished."""
     if council := board.council:
         if council.needs_person(board.rules):
-            return council.is_quarantined or not board.in_state(TaskState.CLAIMED)
+            return council.is_quarantined or not board.list_in_states(TaskState.CLAIMED)
         if council.phase != "PLAN" or council.list_unsubmitted(board.tasks):
             return False
-    return not _is_busy(board) and not claimable(board, workers)
+    return not _has_work_under_way(board) and not list_claimable_tasks(board, workers)
 
 
-def is_finishing(board: Seen) -> bool:
-    """Whether the board still moves if no attempt and no review begins: a task is claimed, or about to be merged."""
+def has_claim_or_pending_merge(board: BoardSnapshot) -> bool:
+    """Return whether the board still advances if no attempt and no review begins, because a task is claimed or
+    about to be merged.
+    """
     active = [board.tasks[name] for name in board.active]
     council = None if board.council is None or board.council.needs_person(board.rules) else board.council
     if council and (council.plan or any(council.is_approved(task, board.rules) for task in active)):
@@ -231,59 +247,70 @@ def is_finishing(board: Seen) -> bool:
     return any(task.state != TaskState.DONE and _is_under_way(task, board) for task in active)
 
 
-def has_delayed_merge(board: Seen) -> bool:
-    """Whether accepted work cannot be merged now. The cause may be over in a moment, like a remote that is away."""
+def has_delayed_merge(board: BoardSnapshot) -> bool:
+    """Return whether accepted work cannot be merged now. The cause may be brief, such as an unreachable remote."""
     active = (board.tasks[name] for name in board.active)
-    return any((task.state == TaskState.ACCEPTED and task.delay) or is_due(task) for task in active)
+    return any((task.state == TaskState.ACCEPTED and task.delay) or is_push_due(task) for task in active)
 
 
-def _is_busy(board: Seen) -> bool:
+def _has_work_under_way(board: BoardSnapshot) -> bool:
     return any(_is_under_way(board.tasks[name], board) for name in board.active)
 
 
 # --- conflicts --------------------------------------------------------------------------------------------------------
 
 
-def redone_after(board: Seen, name: str, workers: Workers | None = None) -> str | None:
-    """The task for which this open one waits, because both have conflicted in the same file. None if there is none."""
+def find_task_to_redo_first(board: BoardSnapshot, name: str, workers: PresentWorkers | None = None) -> str | None:
+    """Return the task for which this open task waits because both have conflicted in the same file, or None."""
     task = board.tasks[name]
-    return _redone_later(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+    return (
+        _map_postponed_conflicts(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+    )
 
 
-def _redone_later(board: Seen, workers: Workers | None) -> dict[str, str]:
-    """For each task that could begin but must let another one be redone first, that other task.
+def _map_postponed_conflicts(board: BoardSnapshot, workers: PresentWorkers | None) -> dict[str, str]:
+    """Map each task that could begin, but must let another conflicting task be redone first, to that other task.
 
     A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked,
     whose agent was unavailable, or that no worker can take, reserves none, since it may not begin for a long time.
     """
-    tasks = {name: board.tasks[name] for name in index_of(board.tasks).names(Group.CONFLICTED)}
+    tasks = {name: board.tasks[name] for name in get_task_index(board.tasks).get_task_names(TaskGroup.CONFLICTED)}
     reserved: dict[str, str] = {}
     for name, task in tasks.items():
         if _is_being_redone(task, board):
             reserved |= dict.fromkeys(task.conflicts or (), name)
-    ready = [name for name, task in tasks.items() if task.state == TaskState.OPEN and not task.waits_for(board.tasks)]
+    ready = [
+        name
+        for name, task in tasks.items()
+        if task.state == TaskState.OPEN and not task.list_blocking_dependencies(board.tasks)
+    ]
     later = {}
-    for name in sorted(ready, key=lambda name: _rank_in_redoing(tasks[name])):
+    for name in sorted(ready, key=lambda name: _rank_for_redo(tasks[name])):
         task, files = tasks[name], tasks[name].conflicts or ()
-        if workers and not workers.have(task.labels or ()):
+        if workers and not workers.has_pool_with_labels(task.labels or ()):
             continue
         if first := next((reserved[file] for file in files if file in reserved), None):
             later[name] = first
-        elif not task.wait or _waits_as(task, AttemptOutcome.CONFLICT):
+        elif not task.wait or _has_wait_outcome(task, AttemptOutcome.CONFLICT):
             reserved |= dict.fromkeys(files, name)
     return later
 
 
-def _rank_in_redoing(task: BoardTask) -> int:
-    """First a task that has just conflicted, then one that has failed or was interrupted since, then the others."""
+def _rank_for_redo(task: BoardTask) -> int:
+    """Rank a task that has just conflicted first, then one that has failed or was interrupted since, and then all
+    others.
+    """
     if not task.wait:
         return 1
     return 0 if task.wait.outcome == AttemptOutcome.CONFLICT else 2
 
 
-def _is_being_redone(task: BoardTask, board: Seen) -> bool:
-    """Whether the task is under way. In review, it counts only if agents review it: one has reviewed the task before,
-    and has not reported last that it is unavailable."""
+def _is_being_redone(task: BoardTask, board: BoardSnapshot) -> bool:
+    """Return whether the task is under way.
+
+    A task in review counts only if agents review it: one has reviewed the task before, and did not last report that it
+    is unavailable.
+    """
     if task.state == TaskState.DONE:
         reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
         if not reviews or (reviews[-1].number, reviews[-1].outcome) == (task.claims, AttemptOutcome.UNAVAILABLE):
@@ -294,15 +321,18 @@ def _is_being_redone(task: BoardTask, board: Seen) -> bool:
 # --- blocked tasks ----------------------------------------------------------------------------------------------------
 
 
-def others_can_help(board: Seen, name: str, began_at: int) -> bool:
-    """Whether a task that gave up may find what it needs later: the target has moved since its attempt began, at
-    ``began_at`` merges, or another task can still move it."""
-    now = merges(board)
-    return now != began_at or any(other != name for other in _next_to_merge(board, now))
+def can_other_tasks_help(board: BoardSnapshot, name: str, began_at: int) -> bool:
+    """Return whether a task that gave up may find what it needs later.
+
+    That is so if the target has moved since its attempt began, at ``began_at`` merges, or if another task can still
+    move it.
+    """
+    now = count_finished_tasks(board)
+    return now != began_at or any(other != name for other in _iter_next_merge_candidates(board, now))
 
 
-def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str, ...]:
-    """Those of the tasks that an agent says it needs for which the task ``name`` can wait."""
+def select_new_dependencies(board: BoardSnapshot, name: str, needs: Sequence[str]) -> tuple[str, ...]:
+    """Return those of the tasks that an agent says it ``needs`` for which the task ``name`` can wait."""
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
     return tuple(each for each in unfinished if not depends_on(tasks, each, name))[
@@ -310,30 +340,32 @@ def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str,
     ]
 
 
-def merges_to_wait(task: BoardTask) -> int:
-    """For how many merges a task waits that gives up now."""
-    in_a_row = takewhile(lambda each: each.outcome == AttemptOutcome.BLOCKED, reversed(_conclusive(task)))
+def compute_merges_to_wait(task: BoardTask) -> int:
+    """Return for how many merges a task must wait if it gives up now."""
+    in_a_row = takewhile(lambda each: each.outcome == AttemptOutcome.BLOCKED, reversed(_list_conclusive_attempts(task)))
     return 1 << len(list(in_a_row))
 
 
-def _next_to_merge(board: Seen, now: int) -> Iterator[str]:
-    """The tasks of which one may be the next to be merged."""
+def _iter_next_merge_candidates(board: BoardSnapshot, now: int) -> Iterator[str]:
+    """Yield the tasks that may be merged next."""
     return (name for name in chain(board.active, board.ready) if _can_move_target(board.tasks[name], board, now))
 
 
-def _can_move_target(task: BoardTask, board: Seen, now: int) -> bool:
-    """Whether the task may be the next one to be merged. One that has given up on the present target cannot."""
+def _can_move_target(task: BoardTask, board: BoardSnapshot, now: int) -> bool:
+    """Return whether the task may be the next one to be merged. One that has given up on the current target cannot
+    be.
+    """
     match task.state:
         case TaskState.OPEN | TaskState.CLAIMED:
-            return not task.waits_for(board.tasks) and not _gave_up_at(task, now)
+            return not task.list_blocking_dependencies(board.tasks) and not _has_given_up_at(task, now)
         case TaskState.STUCK:
-            return task.wait.outcome in _WAITS_FOR_A_WORD if task.wait else False
+            return task.wait.outcome in _AWAITING_PERSON_OUTCOMES if task.wait else False
         case _:
             return not task.is_finished
 
 
-def _is_under_way(task: BoardTask, board: Seen) -> bool:
-    """Whether an agent or a merger is about to move the task on, without a person."""
+def _is_under_way(task: BoardTask, board: BoardSnapshot) -> bool:
+    """Return whether an agent or a merger is about to advance the task without a person."""
     match task.state:
         case TaskState.CLAIMED | TaskState.DONE:
             return not needs_a_person(task, board.rules, board.council)
@@ -343,17 +375,23 @@ def _is_under_way(task: BoardTask, board: Seen) -> bool:
             return False
 
 
-def _gave_up_at(task: BoardTask, now: int) -> bool:
-    return any((last.outcome, last.merges) == (AttemptOutcome.BLOCKED, now) for last in _conclusive(task)[-1:])
+def _has_given_up_at(task: BoardTask, now: int) -> bool:
+    return any(
+        (last.outcome, last.merges) == (AttemptOutcome.BLOCKED, now) for last in _list_conclusive_attempts(task)[-1:]
+    )
 
 
-def _wakes_at(task: BoardTask) -> int:
+def _get_unblock_merge_count(task: BoardTask) -> int:
     return task.wait.until_merges if task.wait else 0
 
 
-def _waits_as(task: BoardTask, outcome: AttemptOutcome) -> bool:
+def _has_wait_outcome(task: BoardTask, outcome: AttemptOutcome) -> bool:
     return task.wait.outcome == outcome if task.wait else False
 
 
-def _conclusive(task: BoardTask) -> list[Attempt]:
-    return [each for each in task.attempts or () if each.role == AttemptRole.WORK and each.outcome not in INCONCLUSIVE]
+def _list_conclusive_attempts(task: BoardTask) -> list[Attempt]:
+    return [
+        each
+        for each in task.attempts or ()
+        if each.role == AttemptRole.WORK and each.outcome not in INCONCLUSIVE_OUTCOMES
+    ]

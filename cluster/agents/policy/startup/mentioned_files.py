@@ -1,4 +1,4 @@
-"""The files that a task may send its agent to read."""
+"""Finds the files that a task may tell its agent to read."""
 
 from __future__ import annotations
 
@@ -8,28 +8,38 @@ from collections.abc import Iterable
 
 from swoosh.state import BoardTask
 
-_WORD = re.compile(r"[\w./+-]+")
-_QUOTED = re.compile(r'[`"<]([^`"<>\n]{1,200})[`">]')
-_BESIDE_TASKS = ("spec.md", "plan.md", "research.md", "data-model.md", "contracts", "requirements.md", "design.md")
-"""What Spec Kit and Kiro keep beside a tasks.md."""
+_PATH_WORD_PATTERN = re.compile(r"[\w./+-]+")
+_QUOTED_NAME_PATTERN = re.compile(r'[`"<]([^`"<>\n]{1,200})[`">]')
+_TASKS_MD_COMPANION_FILES = (
+    "spec.md",
+    "plan.md",
+    "research.md",
+    "data-model.md",
+    "contracts",
+    "requirements.md",
+    "design.md",
+)
+"""Spec Kit and Kiro keep these files beside a tasks.md."""
 
 
-def mentioned_paths(tasks: Iterable[BoardTask], start: str) -> set[str]:
-    """Every path that these tasks may mean, from the top of the repository. Most of them do not exist.
+def find_mentioned_paths(tasks: Iterable[BoardTask], start: str) -> set[str]:
+    """Return every path that these tasks may refer to, relative to the top of the repository.
+
+    Most of them do not exist.
 
     A name may be relative to the top, to the task's plan, or to ``start``, the folder where the user has typed the
-    command. The plans themselves are left out, since the tasks contain what they say.
+    command. The plans themselves are left out, since the tasks contain their text.
     """
     paths, plans = set[str](), set[str]()
     for task in tasks:
         text, folders = f"{task.title}\n{task.text}", {".", start}
-        words = (word.rstrip(".") for word in (*_WORD.findall(text), *_QUOTED.findall(text)))
+        words = (word.rstrip(".") for word in (*_PATH_WORD_PATTERN.findall(text), *_QUOTED_NAME_PATTERN.findall(text)))
         names = {word for word in words if "." in word or "/" in word}
         if task.origin:
             plans.add(task.origin.file)
             folder, file = posixpath.split(task.origin.file)
             folders.add(folder)
-            paths |= {posixpath.join(folder, name) for name in _BESIDE_TASKS if file == "tasks.md"}
+            paths |= {posixpath.join(folder, name) for name in _TASKS_MD_COMPANION_FILES if file == "tasks.md"}
         paths |= {posixpath.normpath(posixpath.join(folder, name)) for folder in folders for name in names}
     return {
         path

@@ -1,4 +1,4 @@
-"""What `swoosh up` does at its start, given the user's options, the rights of their key, and the board's rules.
+"""Decides what `swoosh up` does at its start, given the user's options, the rights of their key, and the board's rules.
 
 A rule is sent only if it changes. So a start without options needs no rights, and undoes nothing that a colleague has
 set meanwhile.
@@ -17,26 +17,31 @@ from cluster.agents.policy.rules import RuleOptions
 from swoosh.state import Budget, TaskRules
 
 
-class Rights(StrEnum):
-    """What a key may do in a project. These are the levels that an invitation offers."""
+class ProjectRights(StrEnum):
+    """Says what a key may do in a project. These are the levels that an invitation offers."""
 
     COLLEAGUE = "colleague"
     AGENTS = "agents"
 
     @property
     def may_merge(self) -> bool:
-        """Whether `swoosh up` also stores rules and tasks, merges and serves councils, besides running agents."""
-        return self is Rights.COLLEAGUE
+        """Return whether `swoosh up` may also store rules and tasks, merge and serve councils, besides running
+        agents.
+        """
+        return self is ProjectRights.COLLEAGUE
 
     @property
     def text(self) -> str:
-        """What the key may do, to follow "may"."""
+        """This phrase lists the key's permissions, and is written to follow the word "may"."""
         return "run agents, add tasks, review, steer, merge and change the rules" if self.may_merge else "run agents"
 
 
 @dataclass(frozen=True, slots=True)
 class BoardOptions:
-    """The options that change the board. ``forge`` is True for --forge, False for --no-forge, and None for neither."""
+    """Holds the options that change the board.
+
+    ``forge`` is True for --forge, False for --no-forge, and None for neither.
+    """
 
     rules: RuleOptions = field(default_factory=RuleOptions)
     forge: bool | None = None
@@ -45,18 +50,18 @@ class BoardOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
-    """What one run does.
+class StartupDecision:
+    """Says what one run of `swoosh up` does.
 
     Attributes:
-        options: those that apply.
-        merges: whether it runs the merger, follows the plans and serves councils.
-        tries_rules: whether setup and check run once before the agents start.
-        finds_check: whether it then looks for the repository's usual check, if the board has none.
-        ignores_options: whether the user has given some that the key may not use.
+        options: These are the options that apply.
+        merges: The run starts the merger, syncs the plans and serves councils.
+        tries_rules: Setup and check run once before the agents start.
+        finds_check: The run then detects the repository's usual check, if the board has none.
+        ignores_options: The user has given options that the key may not use.
     """
 
-    rights: Rights
+    rights: ProjectRights
     options: BoardOptions
     merges: bool
     tries_rules: bool
@@ -64,10 +69,15 @@ class Start:
     ignores_options: bool = False
 
 
-def decide(options: BoardOptions, rights: Rights, *, has_agents: bool, only_plans: bool, wants_no_check: bool) -> Start:
-    """What a run does. It ``only_plans`` for `swoosh plan`. ``wants_no_check`` remembers an earlier ``--check ''``."""
+def decide_startup(
+    options: BoardOptions, rights: ProjectRights, *, has_agents: bool, only_plans: bool, wants_no_check: bool
+) -> StartupDecision:
+    """Decide what a run does.
+
+    ``only_plans`` is true for `swoosh plan`, and ``wants_no_check`` after an earlier ``--check ''``.
+    """
     finds_check = options.rules.check is None and not wants_no_check
-    start = Start(rights, options, not only_plans, has_agents and not only_plans, finds_check)
+    start = StartupDecision(rights, options, not only_plans, has_agents and not only_plans, finds_check)
     if rights.may_merge:
         return start
     none = BoardOptions()
@@ -75,15 +85,15 @@ def decide(options: BoardOptions, rights: Rights, *, has_agents: bool, only_plan
 
 
 @dataclass(frozen=True, slots=True)
-class Configure:
+class ConfigureRulesStep:
     """Sets base, target, check, approvals and tries. The statechart takes these only together."""
 
     rules: TaskRules
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeRules:
-    """The arguments of ``Board.change_rules``."""
+class ChangeRulesStep:
+    """Holds the arguments of ``Board.change_rules``."""
 
     setup: str | None = None
     protected: tuple[str, ...] | None = None
@@ -91,25 +101,25 @@ class ChangeRules:
 
 
 @dataclass(frozen=True, slots=True)
-class SetBudgets:
-    """The arguments of ``Board.set_budgets``."""
+class SetBudgetsStep:
+    """Holds the arguments of ``Board.set_budgets``."""
 
     task: Budget | None = None
     day: Budget | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class LimitFollowUps:
-    """The argument of ``Board.limit_follow_ups``."""
+class LimitFollowUpsStep:
+    """Holds the argument of ``Board.limit_follow_ups``."""
 
     most: int | None
 
 
-RuleStep = Configure | ChangeRules | SetBudgets | LimitFollowUps
+RuleStep = ConfigureRulesStep | ChangeRulesStep | SetBudgetsStep | LimitFollowUpsStep
 
 
-def rule_steps(rights: Rights, before: TaskRules, wanted: TaskRules, now: TaskRules) -> list[RuleStep]:
-    """The steps that store the ``wanted`` rules, which were derived from those that the board had ``before``.
+def build_rule_steps(rights: ProjectRights, before: TaskRules, wanted: TaskRules, now: TaskRules) -> list[RuleStep]:
+    """Build the steps that store the ``wanted`` rules, which were derived from those that the board had ``before``.
 
     A trial run may take minutes, so the board may have other rules ``now``. Steps that an older statechart would refuse
     come first, so that a refused start changes nothing.
@@ -125,11 +135,11 @@ def rule_steps(rights: Rights, before: TaskRules, wanted: TaskRules, now: TaskRu
     removed = {"setup": "", "protected": (), "caches": ()}
     given: dict[str, Any] = {name: changed[name] or empty for name, empty in removed.items() if name in changed}
     if given:
-        steps.append(ChangeRules(**given))
+        steps.append(ChangeRulesStep(**given))
     if budgets := {name: changed[name] or Budget() for name in ("task_budget", "day_budget") if name in changed}:
-        steps.append(SetBudgets(budgets.get("task_budget"), budgets.get("day_budget")))
+        steps.append(SetBudgetsStep(budgets.get("task_budget"), budgets.get("day_budget")))
     if "follow_ups" in changed:
-        steps.append(LimitFollowUps(None if wanted.follow_ups is UNSET else wanted.follow_ups))
+        steps.append(LimitFollowUpsStep(None if wanted.follow_ups is UNSET else wanted.follow_ups))
     if changed.keys() & {"base", "target", "check", "approvals", "tries"}:
-        steps.append(Configure(structs.replace(now, **changed)))
+        steps.append(ConfigureRulesStep(structs.replace(now, **changed)))
     return steps

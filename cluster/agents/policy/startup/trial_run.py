@@ -1,38 +1,43 @@
-"""What follows from a check that fails before any agent has worked, and how to tell the user."""
+"""Decides what happens if the check fails before any agent has worked, and words the messages for the user."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.detection import UsualCheck
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.ecosystems.detection import DetectedCheck
+from cluster.agents.policy.text import format_name_list
 from swoosh.state import TaskRules
 
 
-class Consequence(Enum):
-    """What becomes of a check that has failed in the trial run."""
+class FailedTrialDecision(Enum):
+    """Says what happens to a check command that has failed in the trial run."""
 
     TARGET_BROKEN = auto()
-    """It passes on the user's branch, so the command is right, and stays."""
+    """The check passes on the user's branch, so the command is correct and is kept."""
     KEEP = auto()
-    """The user has chosen it, or it has passed before."""
+    """The command is kept, because the user has chosen it or it has passed before."""
     ASK = auto()
     DROP = auto()
-    """Nobody can be asked. The merger would refuse all work, for a command that the user never chose."""
+    """The command is dropped, because nobody can be asked.
+
+    Otherwise the merger would refuse all work for a command that the user never chose.
+    """
 
 
-def consequence(*, passes_on_branch: bool, is_new: bool, can_ask: bool) -> Consequence:
-    """Decide about a failed check. It ``is_new`` if SWOOSH has detected it at this start."""
+def decide_after_failed_trial(*, passes_on_branch: bool, is_new: bool, can_ask: bool) -> FailedTrialDecision:
+    """Decide what happens to a check that failed its trial run. It ``is_new`` if SWOOSH has detected it at this
+    start.
+    """
     if passes_on_branch:
-        return Consequence.TARGET_BROKEN
+        return FailedTrialDecision.TARGET_BROKEN
     if not is_new:
-        return Consequence.KEEP
-    return Consequence.ASK if can_ask else Consequence.DROP
+        return FailedTrialDecision.KEEP
+    return FailedTrialDecision.ASK if can_ask else FailedTrialDecision.DROP
 
 
-def announcement(found: UsualCheck, *, with_setup: bool) -> Iterator[str]:
-    """What the user is told about a detected check."""
+def describe_detected_check(found: DetectedCheck, *, with_setup: bool) -> Iterator[str]:
+    """Yield the lines that tell the user about a detected check and its setup."""
     how = "Change it with --check 'COMMAND', or --check '' for none."
     yield f"Check: `{found.command}`, found in {found.source}. {how}"
     if found.setup and with_setup:
@@ -40,34 +45,36 @@ def announcement(found: UsualCheck, *, with_setup: bool) -> Iterator[str]:
     if found.ignored_locks and with_setup:
         yield (
             f"The project has lock files of several package managers. SWOOSH neither installs nor updates "
-            f"{listed(found.ignored_locks)}. Delete the one that you do not use, or choose with --check and --setup."
+            f"{format_name_list(found.ignored_locks)}. Delete the one that you do not use, "
+            "or choose with --check and --setup."
         )
 
 
-def not_installed(found: UsualCheck) -> str:
-    """Why a detected check cannot be tried."""
+def format_missing_programs_error(found: DetectedCheck) -> str:
+    """Format the error that a detected check cannot be tried because programs are not installed."""
     return (
-        f"this project is tested with `{found.command}`, as {found.source} shows, but {listed(found.missing)} is not "
+        f"this project is tested with `{found.command}`, as {found.source} shows, "
+        f"but {format_name_list(found.missing)} is not "
         "on your PATH. No agent was started. Install it, name other commands with --check and --setup, or go without "
         "a check: --check ''"
     )
 
 
-def unchecked(rules: TaskRules) -> str:
-    """What happens without a check."""
+def format_no_check_warning(rules: TaskRules) -> str:
+    """Format the warning that work is merged or delivered without a check."""
     return f"{'pull requests are opened' if rules.delivery else 'work is merged'} WITHOUT A CHECK"
 
 
-def target_broken(rules: TaskRules, command: str) -> str:
-    """The warning if a command passes on the user's branch, and not where agents begin."""
+def format_broken_target_warning(rules: TaskRules, command: str) -> str:
+    """Format the warning that a command passes on the user's branch but fails on the target."""
     return (
         f"{rules.target} is broken: `{command}` passes on your branch {rules.base}, and fails with the agents' work. "
         "Find the task with `swoosh report`, and undo it with `swoosh task revert TASK`, or add a task that fixes it."
     )
 
 
-def fails_already(rules: TaskRules) -> str:
-    """Why a detected check cannot be used."""
+def format_already_failing_error(rules: TaskRules) -> str:
+    """Format the error that a detected check cannot be used because it already fails on the user's branch."""
     return (
         f"`{rules.check}` already fails on your branch {rules.base}, before any agent has worked. Fix it, give it what "
         "it needs with --setup or .worktreeinclude, or name another command with --check. The next start tries it "

@@ -1,4 +1,4 @@
-"""What SWOOSH says about checks and the merge queue, in `swoosh queue`, `swoosh log` and the details of a task."""
+"""Describes checks and the merge queue for `swoosh queue`, `swoosh log` and the details of a task."""
 
 from __future__ import annotations
 
@@ -7,33 +7,48 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.status.task_status import Checking, Delayed, Delivered, TaskStatus, status_of
-from cluster.agents.policy.text import SHORT, counted, listed, one_line, short_line
-from swoosh.client.check_status import CheckStatus, check_status
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.status.task_status import (
+    AwaitingForgeMerge,
+    BeingChecked,
+    MergeDelayed,
+    TaskStatus,
+    derive_task_status,
+)
+from cluster.agents.policy.text import (
+    SHORT_COMMIT_DIGITS,
+    format_count_with_noun,
+    format_name_list,
+    to_one_line,
+    to_short_line,
+)
+from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.hlc import duration_text
 from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskState
 
 if TYPE_CHECKING:
-    from swoosh.client.tasks import Seen
+    from swoosh.client.tasks import BoardSnapshot
 
 CHECKS_SHOWN, WAITING_SHOWN = 8, 30
-IDLE_MS = 60_000
-"""If tasks wait for so long without a reason and without a check, no merger seems to run."""
-_TASKS_NAMED = 5
-_OUTCOMES: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
+MERGER_IDLE_THRESHOLD_MS = 60_000
+"""If tasks wait this long without a reason and without a check, no merger seems to be running."""
+_LISTED_TASKS_MAX = 5
+_LABEL_BY_CHECK_OUTCOME: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
 
 # --- checks -----------------------------------------------------------------------------------------------------------
 
 
-def running_check(queue: MergeQueue, now_ms: int) -> RunningCheck | None:
-    """The check that is running. One that has outlasted its time limit has lost its merger, and is over."""
+def get_running_check(queue: MergeQueue, now_ms: int) -> RunningCheck | None:
+    """Return the check that is running, or None.
+
+    A check that has exceeded its time limit has lost its merger, and counts as over.
+    """
     return queue.running if queue.running and now_ms < queue.running.until_ms else None
 
 
-def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
-    """What a check was run on. If the ``tasks`` are not known, their ``count`` is told."""
-    named = listed(tasks, _TASKS_NAMED) or counted(count, "task")
+def describe_check_subject(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
+    """Describe what a check was run on. If the ``tasks`` are not known, give their ``count``."""
+    named = format_name_list(tasks, _LISTED_TASKS_MAX) or format_count_with_noun(count, "task")
     match purpose:
         case CheckPurpose.BATCH:
             return named
@@ -44,67 +59,73 @@ def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
         case CheckPurpose.DIAGNOSIS:
             return f"{named if tasks else 'a failing task'} on an older target"
         case _:
-            return one_line(purpose)
+            return to_one_line(purpose)
 
 
-def outcome_text(outcome: str, output: str, duration_ms: int) -> str:
-    """How a check ended, and after what time. One that passed without any ``output`` has run no check command."""
+def describe_check_outcome(outcome: str, output: str, duration_ms: int) -> str:
+    """Describe how a check ended, and after what time.
+
+    A check that passed without any ``output`` has run no check command.
+    """
     if outcome == CheckOutcome.PASSED and not output:
         return "nothing was checked, since there is no check command"
-    return f"{_OUTCOMES.get(outcome, one_line(outcome))} after {elapsed(duration_ms)}"
+    return f"{_LABEL_BY_CHECK_OUTCOME.get(outcome, to_one_line(outcome))} after {format_elapsed_time(duration_ms)}"
 
 
-def result_text(check: Check) -> str:
-    """How a recorded check ended."""
+def describe_check_result(check: Check) -> str:
+    """Describe how a recorded check ended, and whether it was flaky."""
     flaky = " (flaky: it had failed on the same files)" if check.flaky else ""
-    return outcome_text(check.outcome, check.output, check.duration_ms) + flaky
+    return describe_check_outcome(check.outcome, check.output, check.duration_ms) + flaky
 
 
-def check_lines(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
-    """The checks of a task's last submission. ``output_of`` tells where the output of one is, if it has any."""
+def format_task_checks(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
+    """Yield lines about the checks of a task's last submission.
+
+    ``output_of`` returns where a check's output is, if it has any.
+    """
     checks = [each for each in task.checks or () if each.output or not each.passed]
     for check in checks:
-        yield f"Check {check.number}, {company(check.tasks)}: {result_text(check)}"
+        yield f"Check {check.number}, {describe_batch_size(check.tasks)}: {describe_check_result(check)}"
         if where := output_of(check):
             yield f"  output: {where}"
-    if task.state == TaskState.MERGED and check_status(task) is CheckStatus.UNCHECKED and not checks:
+    if task.state == TaskState.MERGED and get_merged_check_status(task) is MergedCheckStatus.UNCHECKED and not checks:
         why = "the project had no check command" if task.checks else "no check is recorded for its merge"
         yield f"Counts as unchecked: {why}"
     if task.fails_with:
-        yield f"It and {listed(task.fails_with)} have failed the check together, although each passed alone"
+        yield f"It and {format_name_list(task.fails_with)} have failed the check together, although each passed alone"
 
 
-def company(count: int) -> str:
-    """With how many others a task is checked in a batch of this size."""
-    return "alone" if count <= 1 else f"together with {counted(count - 1, 'other task')}"
+def describe_batch_size(count: int) -> str:
+    """Say with how many other tasks a task is checked in a batch of this size."""
+    return "alone" if count <= 1 else f"together with {format_count_with_noun(count - 1, 'other task')}"
 
 
-def elapsed(ms: int) -> str:
-    """A duration of at least a second."""
+def format_elapsed_time(ms: int) -> str:
+    """Format a duration, rounded up to one second if it is shorter."""
     return duration_text(max(1_000, ms))
 
 
 # --- the queue --------------------------------------------------------------------------------------------------------
 
 
-class Running(msgspec.Struct, frozen=True):
-    """The check that is running."""
+class RunningCheckStatus(msgspec.Struct, frozen=True):
+    """Describes the running check for `swoosh queue`."""
 
     purpose: str
     tasks: tuple[str, ...]
     age_ms: int
 
 
-class Waiting(msgspec.Struct, frozen=True):
-    """An accepted task that is not merged yet."""
+class WaitingTaskStatus(msgspec.Struct, frozen=True):
+    """Describes an accepted task that is not merged yet, for `swoosh queue`."""
 
     task: str
     age_ms: int
     why: str
 
 
-class Finished(msgspec.Struct, frozen=True):
-    """A recorded check; ``swoosh.state.Check`` explains the members. ``result`` is its outcome in words."""
+class FinishedCheckStatus(msgspec.Struct, frozen=True):
+    """Describes a recorded check; ``swoosh.state.Check`` explains the fields. ``result`` is its outcome in words."""
 
     number: int
     purpose: str
@@ -119,14 +140,17 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class QueueStatus(msgspec.Struct, frozen=True):
-    """What `swoosh queue` shows. ``waiting`` begins with the longest wait, and ``checks`` with the newest check."""
+    """Holds the data that `swoosh queue` shows.
+
+    ``waiting`` begins with the longest wait, and ``checks`` with the newest check.
+    """
 
     target: str
     commit: str | None
     check: str | None
-    running: Running | None
-    waiting: list[Waiting]
-    checks: list[Finished]
+    running: RunningCheckStatus | None
+    waiting: list[WaitingTaskStatus]
+    checks: list[FinishedCheckStatus]
     flaky: int
     target_failure: str | None
     foreign: tuple[str, ...]
@@ -134,22 +158,24 @@ class QueueStatus(msgspec.Struct, frozen=True):
     resetting: bool
 
 
-def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
-    """The state of the merge queue at this time."""
-    rules, target = board.rules, board.rules.target or TARGET
-    running = running_check(queue, now_ms)
+def build_queue_status(board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> QueueStatus:
+    """Build the status of the merge queue at the time ``now_ms``."""
+    rules, target = board.rules, board.rules.target or DEFAULT_TARGET_BRANCH
+    running = get_running_check(queue, now_ms)
     accepted = [(name, board.tasks[name]) for name in board.active if board.tasks[name].state == TaskState.ACCEPTED]
     accepted.sort(key=lambda item: item[1].since_ms)
     return QueueStatus(
         target=target,
         commit=(queue.branch == target and queue.commit) or None,
         check=rules.check or None,
-        running=Running(running.purpose, running.tasks, max(0, now_ms - running.since_ms)) if running else None,
+        running=RunningCheckStatus(running.purpose, running.tasks, max(0, now_ms - running.since_ms))
+        if running
+        else None,
         waiting=[
-            Waiting(name, max(0, now_ms - task.since_ms), why_waiting(name, board, queue, now_ms))
+            WaitingTaskStatus(name, max(0, now_ms - task.since_ms), explain_queue_wait(name, board, queue, now_ms))
             for name, task in accepted
         ],
-        checks=[_finished(check, now_ms) for check in reversed(queue.checks)],
+        checks=[_build_finished_check_status(check, now_ms) for check in reversed(queue.checks)],
         flaky=queue.flaky,
         target_failure=queue.target_failure or None,
         foreign=queue.foreign,
@@ -158,64 +184,80 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
     )
 
 
-def why_not_merged(status: TaskStatus) -> str | None:
-    """What happens to an accepted task, or what holds it up. None if it simply has not had its turn yet."""
+def explain_unmerged_status(status: TaskStatus) -> str | None:
+    """Say what is happening to an accepted task, or what delays it. Return None if it simply has not had its turn
+    yet.
+    """
     match status:
-        case Delayed(reason):
-            return short_line(reason)
-        case Delivered(url, closed=closed) if closed:
-            return f"is a draft at {one_line(url)}, and waits for {listed(closed, _TASKS_NAMED)} (closed, not merged)"
-        case Delivered(url, after=after) if after:
-            return f"is a draft at {one_line(url)}, and waits for the merge of {listed(after, _TASKS_NAMED)}"
-        case Delivered(url, is_draft=True):
-            return f"is a draft at {one_line(url)}, and waits to be rebuilt"
-        case Delivered(url):
-            return f"waits to be merged at {one_line(url)}"
-        case Checking(check) if check.purpose == CheckPurpose.BATCH:
-            return f"being checked {company(len(check.tasks))}"
-        case Checking():
+        case MergeDelayed(reason):
+            return to_short_line(reason)
+        case AwaitingForgeMerge(url, closed=closed) if closed:
+            return (
+                f"is a draft at {to_one_line(url)}, "
+                f"and waits for {format_name_list(closed, _LISTED_TASKS_MAX)} (closed, not merged)"
+            )
+        case AwaitingForgeMerge(url, after=after) if after:
+            return (
+                f"is a draft at {to_one_line(url)}, "
+                f"and waits for the merge of {format_name_list(after, _LISTED_TASKS_MAX)}"
+            )
+        case AwaitingForgeMerge(url, is_draft=True):
+            return f"is a draft at {to_one_line(url)}, and waits to be rebuilt"
+        case AwaitingForgeMerge(url):
+            return f"waits to be merged at {to_one_line(url)}"
+        case BeingChecked(check) if check.purpose == CheckPurpose.BATCH:
+            return f"being checked {describe_batch_size(len(check.tasks))}"
+        case BeingChecked():
             return "has failed the check; being checked on an older target to find the cause"
         case _:
             return None
 
 
-def why_waiting(name: str, board: Seen, queue: MergeQueue, now_ms: int) -> str:
-    """Why an accepted task is not merged yet, also if it only waits for its turn."""
-    task, running = board.tasks[name], running_check(queue, now_ms)
-    if why := why_not_merged(status_of(name, board, running)):
+def explain_queue_wait(name: str, board: BoardSnapshot, queue: MergeQueue, now_ms: int) -> str:
+    """Say why an accepted task is not merged yet, even if it only waits for its turn."""
+    task, running = board.tasks[name], get_running_check(queue, now_ms)
+    if why := explain_unmerged_status(derive_task_status(name, board, running)):
         return why
     failed = [each for each in (task.checks or ())[-1:] if not each.passed]
     note = f"; check {failed[0].number} included it, and failed" if failed else ""
     if running:
         return f"waits for the running check{note}"
     last_ms = max([task.since_ms, *(each.ended_ms for each in queue.checks[-1:])])
-    if board.rules.delivery and now_ms - last_ms > IDLE_MS:
+    if board.rules.delivery and now_ms - last_ms > MERGER_IDLE_THRESHOLD_MS:
         return "nobody with the forge's token seems to open pull requests; `swoosh up --forge` does"
-    if queue.commit and now_ms - last_ms > IDLE_MS:
+    if queue.commit and now_ms - last_ms > MERGER_IDLE_THRESHOLD_MS:
         return "no merger seems to run; `swoosh up` or `swoosh helper` starts one"
     return f"waits for its turn{note}"
 
 
-def _finished(check: Check, now_ms: int) -> Finished:
-    age_ms, result = max(0, now_ms - check.ended_ms), result_text(check)
-    return Finished(
+def _build_finished_check_status(check: Check, now_ms: int) -> FinishedCheckStatus:
+    age_ms, result = max(0, now_ms - check.ended_ms), describe_check_result(check)
+    return FinishedCheckStatus(
         check.number, check.purpose, check.tasks, check.outcome, check.flaky, check.duration_ms, age_ms, check.tree,
         check.output, result,
     )  # fmt: skip
 
 
-def target_lines(status: QueueStatus) -> Iterator[str]:
-    """Where the target is, what is wrong with it, and what is being checked."""
-    at = f" at {status.commit[:SHORT]}" if status.commit else "; its commit is not recorded"
-    yield f"Target:  {one_line(status.target)}{at}" + (", after a reset" if status.resetting else "")
-    yield f"Check:   {one_line(status.check)}" if status.check else "Check:   none; work is merged unchecked"
+def format_target_status(status: QueueStatus) -> Iterator[str]:
+    """Yield lines with the target's commit, its problems, and the running check."""
+    at = f" at {status.commit[:SHORT_COMMIT_DIGITS]}" if status.commit else "; its commit is not recorded"
+    yield f"Target:  {to_one_line(status.target)}{at}" + (", after a reset" if status.resetting else "")
+    yield f"Check:   {to_one_line(status.check)}" if status.check else "Check:   none; work is merged unchecked"
     if running := status.running:
-        yield f"Running: a check of {checked_text(running.purpose, running.tasks)}, for {elapsed(running.age_ms)}"
+        yield (
+            f"Running: a check of {describe_check_subject(running.purpose, running.tasks)}, "
+            f"for {format_elapsed_time(running.age_ms)}"
+        )
     if status.flaky:
-        yield f"Flaky:   {counted(status.flaky, 'check')} passed on files on which the check before had failed"
+        yield (
+            f"Flaky:   {format_count_with_noun(status.flaky, 'check')} passed on files on "
+            "which the check before had failed"
+        )
     if status.foreign:
-        commits = listed([commit[:SHORT] for commit in reversed(status.foreign)], _TASKS_NAMED)
+        commits = format_name_list(
+            [commit[:SHORT_COMMIT_DIGITS] for commit in reversed(status.foreign)], _LISTED_TASKS_MAX
+        )
         yield f"Foreign: {commits} did not come through the merge queue; neither checked nor approved"
     if status.target_failure:
         yield "The target fails the check by itself, so only work that fixes it is merged:"
-        yield from (f"    {one_line(line)}" for line in status.target_failure.splitlines())
+        yield from (f"    {to_one_line(line)}" for line in status.target_failure.splitlines())

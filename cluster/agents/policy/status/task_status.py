@@ -1,7 +1,8 @@
-"""What a task is doing or waiting for, as one typed value.
+"""Derives what a task is doing or waiting for, as one typed value.
 
 The log keeps a task as flat fields, some of which outlive the state in which they were set. Only this module works out
-what they mean for a person. Views match on the result: task_wording.py words it, and views/needs.py says what it needs.
+what they mean for a person. Views match on the result: task_wording.py puts it into words, and views/needs.py says what
+it needs.
 """
 
 from __future__ import annotations
@@ -11,19 +12,19 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from cluster.agents.policy.scheduling import scheduler
-from cluster.agents.policy.scheduling.routing import Workers
-from cluster.agents.policy.submissions.unpushed import UNPUSHED, waiting_text
+from cluster.agents.policy.scheduling.routing import PresentWorkers
+from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, explain_awaited_push
 from cluster.agents.policy.tasks.revert import is_reverted
 from cluster.agents.policy.tasks.unmerged_dependencies import (
-    has_closed_request,
-    recorded_dependencies,
-    unmerged_dependencies,
+    get_recorded_dependencies,
+    has_closed_pull_request,
+    list_unmerged_dependencies,
 )
 from swoosh import budgets
-from swoosh.client.check_status import CheckStatus, check_status
-from swoosh.removed_tasks import removal_text
+from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
+from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import (
-    AgentRequest,
+    AgentInputRequest,
     Attempt,
     AttemptOutcome,
     AttemptRole,
@@ -35,11 +36,14 @@ from swoosh.state import (
 )
 
 if TYPE_CHECKING:
-    from swoosh.client.tasks import Seen
+    from swoosh.client.tasks import BoardSnapshot
 
 
-class Returned(Struct, frozen=True):
-    """Why a task came back from an agent, a reviewer or the merger. The codes are set if it has cost no try."""
+class TaskReturnReason(Struct, frozen=True):
+    """Says why a task came back from an agent, a reviewer or the merger.
+
+    The codes are set if it did not count as a failed attempt.
+    """
 
     reason: str
     outcome: str | None = None
@@ -47,98 +51,105 @@ class Returned(Struct, frozen=True):
     until_ms: int = 0
 
 
-class Answered(Struct, frozen=True):
+class AnsweredReturn(Struct, frozen=True):
     """The task came back with a question, which a person has answered."""
 
     answer: str
 
 
-class Ready(Struct, frozen=True):
-    """An agent can take it now. ``last`` is None if it is new."""
+class ReadyToClaim(Struct, frozen=True):
+    """An agent can take the task now. ``last`` is None if the task is new."""
 
-    last: Returned | Answered | None
+    last: TaskReturnReason | AnsweredReturn | None
 
 
-class After(Struct, frozen=True):
-    """These tasks must be finished first."""
+class WaitingForDependencies(Struct, frozen=True):
+    """The task waits until these tasks are finished."""
 
     tasks: list[str]
 
 
-class Blocked(Struct, frozen=True):
-    """Its agent gave up. It waits for the tasks ``after``, or else until ``merges`` more are finished."""
+class BlockedAfterGivingUp(Struct, frozen=True):
+    """The task's agent gave up.
+
+    The task waits for the tasks in ``after``, or else until ``merges`` more tasks are finished.
+    """
 
     reason: str
     after: list[str]
     merges: int
 
 
-class NoWorker(Struct, frozen=True):
-    """No worker that is present has its labels."""
+class NoMatchingWorker(Struct, frozen=True):
+    """No worker that is present has the task's labels."""
 
     labels: tuple[str, ...]
 
 
-class RedoneAfter(Struct, frozen=True):
+class WaitingForConflictingTask(Struct, frozen=True):
     """Another task has conflicted in the same files, and is redone first."""
 
     task: str
 
 
-class LeftToOthers(Struct, frozen=True):
-    """It has failed, and is left to these kinds of agents for a while."""
+class LeftToOtherAgentKinds(Struct, frozen=True):
+    """The task has failed, and is reserved for these kinds of agents for a while."""
 
     kinds: list[str]
-    last: Returned | Answered | None
+    last: TaskReturnReason | AnsweredReturn | None
 
 
-class Working(Struct, frozen=True):
-    """An agent works on it, or plans it if it is a goal."""
+class AgentWorking(Struct, frozen=True):
+    """An agent is working on the task, or planning it if it is a goal."""
 
     is_planning: bool
 
 
-class Asking(Struct, frozen=True):
-    """Its agent is running, and waits for an answer or a permission."""
+class RunningAgentAsks(Struct, frozen=True):
+    """The task's agent is running, and waits for an answer or a permission."""
 
-    request: AgentRequest
+    request: AgentInputRequest
 
 
-class Asked(Struct, frozen=True):
-    """Its attempt has ended with a question."""
+class EndedWithQuestion(Struct, frozen=True):
+    """The task's attempt has ended with a question."""
 
     question: str
 
 
 class OutOfTries(Struct, frozen=True):
-    """It has failed too often."""
+    """The task has failed too often."""
 
     failures: int
-    last: Returned | Answered | None
+    last: TaskReturnReason | AnsweredReturn | None
 
 
-class Stuck(Struct, frozen=True):
-    """It waits for a retry. ``code`` is a ``WaitCause``, or a value that a newer statechart has added."""
+class StuckUntilRetry(Struct, frozen=True):
+    """The task waits for a person to retry it.
+
+    ``code`` is a ``WaitCause``, or a value that a newer statechart has added.
+    """
 
     code: str
     reason: str
 
 
 class PlanProposed(Struct, frozen=True):
-    """A goal whose plan waits for a person's verdict."""
+    """The task is a goal whose plan waits for a person's verdict."""
 
     tasks: tuple[ProposedTask, ...]
 
 
 class InReview(Struct, frozen=True):
-    """Its submission awaits verdicts.
+    """The task's submission awaits verdicts.
 
     Attributes:
-        holds: why only a person may approve it.
-        undecided: the latest review by each reviewer who came to no verdict, oldest first.
-        budget_spent: what it has used, if that leaves nothing for a review.
-        needs_person: no agent will review it, even if reviewers are present.
-        unpushed: where it is and why, if it waits for its push. With ``is_withheld``, that needs an operator's word.
+        holds: They say why only a person may approve it.
+        undecided: It lists the latest review of each reviewer who reached no verdict, oldest first.
+        budget_spent: It describes the task's usage, if that leaves no budget for a review.
+        needs_person: No agent will review it, even if reviewers are present.
+        unpushed: It says where the work is and why, if it awaits its push. With ``is_withheld``, an operator must allow
+            that.
     """
 
     holds: tuple[str, ...]
@@ -149,28 +160,31 @@ class InReview(Struct, frozen=True):
     is_withheld: bool = False
 
 
-class Queued(Struct, frozen=True):
-    """It is accepted, and waits for its turn in the merge queue."""
+class QueuedForMerge(Struct, frozen=True):
+    """The task is accepted, and waits for its turn in the merge queue."""
 
 
-class Checking(Struct, frozen=True):
-    """It is part of the running check."""
+class BeingChecked(Struct, frozen=True):
+    """The task is part of the running check."""
 
     check: RunningCheck
 
 
-class Delayed(Struct, frozen=True):
-    """It is accepted, but the merger cannot go on with it. ``code`` is a ``Problem``; older mergers give none."""
+class MergeDelayed(Struct, frozen=True):
+    """The task is accepted, but the merger cannot go on with it.
+
+    ``code`` is a ``MergerProblem``; older mergers give none.
+    """
 
     reason: str
     code: str | None
 
 
-class Delivered(Struct, frozen=True):
-    """Its pull request waits for people at the forge.
+class AwaitingForgeMerge(Struct, frozen=True):
+    """The task's pull request waits for people at the forge.
 
-    A draft has the work of other tasks, and waits for those in ``after``, or else for its rebuild. ``closed`` are
-    those among them whose requests were closed.
+    A draft contains the work of other tasks, and waits for those in ``after``, or else for its rebuild. ``closed``
+    lists those among them whose pull requests were closed.
     """
 
     url: str
@@ -179,119 +193,145 @@ class Delivered(Struct, frozen=True):
     closed: tuple[str, ...] = ()
 
 
-class Planned(Struct, frozen=True):
-    """A goal whose plan was accepted, and has added these tasks."""
+class GoalPlanned(Struct, frozen=True):
+    """The task is a goal whose plan was accepted and has added these tasks."""
 
     added: tuple[str, ...]
 
 
-class Completed(Struct, frozen=True):
-    """It is accepted, and has no commit to merge."""
+class CompletedWithoutMerge(Struct, frozen=True):
+    """The task is accepted, and has no commit to merge."""
 
 
-class Merged(Struct, frozen=True):
-    """Its work has reached the target. ``is_altered``: people have changed it in its pull request."""
+class MergedStatus(Struct, frozen=True):
+    """The task's work has reached the target. ``is_altered`` is true if people have changed it in its pull request."""
 
     commit: str
-    check: CheckStatus
+    check: MergedCheckStatus
     is_reverted: bool
     is_altered: bool = False
 
 
-class Dropped(Struct, frozen=True):
-    """Nobody wants it any more."""
+class DroppedStatus(Struct, frozen=True):
+    """The task was dropped, because it is no longer wanted."""
 
     reason: str
 
 
-class Removed(Struct, frozen=True):
-    """It has been finished for longer than the retention period. ``text`` says how it has ended."""
+class RemovedAfterRetention(Struct, frozen=True):
+    """The task has been finished for longer than the retention period. ``text`` says how it ended."""
 
     text: str
 
 
-Open = Ready | After | Blocked | NoWorker | RedoneAfter | LeftToOthers
-AwaitsInput = Asking | Asked | OutOfTries | Stuck
-Accepted = Queued | Checking | Delayed | Delivered | Planned | Completed
-TaskStatus = Open | Working | AwaitsInput | PlanProposed | InReview | Accepted | Merged | Dropped | Removed
+OpenStatus = (
+    ReadyToClaim
+    | WaitingForDependencies
+    | BlockedAfterGivingUp
+    | NoMatchingWorker
+    | WaitingForConflictingTask
+    | LeftToOtherAgentKinds
+)
+AwaitingInputStatus = RunningAgentAsks | EndedWithQuestion | OutOfTries | StuckUntilRetry
+AcceptedStatus = QueuedForMerge | BeingChecked | MergeDelayed | AwaitingForgeMerge | GoalPlanned | CompletedWithoutMerge
+TaskStatus = (
+    OpenStatus
+    | AgentWorking
+    | AwaitingInputStatus
+    | PlanProposed
+    | InReview
+    | AcceptedStatus
+    | MergedStatus
+    | DroppedStatus
+    | RemovedAfterRetention
+)
 
 
-def status_of(
-    name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None
+def derive_task_status(
+    name: str, board: BoardSnapshot, running: RunningCheck | None = None, workers: PresentWorkers | None = None
 ) -> TaskStatus:
-    """The status of a task. ``running`` is the check that runs now, and ``workers`` are those present, if known."""
+    """Derive the status of a task. ``running`` is the check that runs now, and ``workers`` are those present, if
+    known.
+    """
     task = board.tasks[name]
     if task.removed:
-        return Removed(removal_text(name, task))
+        return RemovedAfterRetention(describe_removed_task(name, task))
     match task.state:
         case TaskState.OPEN:
-            return _open(name, board, workers)
+            return _derive_open_status(name, board, workers)
         case TaskState.CLAIMED | TaskState.STUCK:
-            return awaited_input(task) or Working(bool(task.goal))
+            return derive_awaiting_input_status(task) or AgentWorking(bool(task.goal))
         case TaskState.DONE:
-            return _submitted(task, board.rules)
+            return _derive_submitted_status(task, board.rules)
         case TaskState.ACCEPTED:
-            return _accepted(name, board, running)
+            return _derive_accepted_status(name, board, running)
         case TaskState.MERGED:
-            return Merged(task.merged, check_status(task), is_reverted(name, board.tasks), is_altered(task))
+            return MergedStatus(
+                task.merged, get_merged_check_status(task), is_reverted(name, board.tasks), is_altered_at_forge(task)
+            )
         case _:
-            return Dropped(task.note)
+            return DroppedStatus(task.note)
 
 
-def is_altered(task: BoardTask) -> bool:
-    """Whether the forge has merged another change than the one that was approved in SWOOSH."""
+def is_altered_at_forge(task: BoardTask) -> bool:
+    """Return whether the forge has merged a different change from the one that was approved in SWOOSH."""
     return bool(task.pull_request and task.pull_request.altered)
 
 
-def awaited_input(task: BoardTask) -> AwaitsInput | None:
-    """The status of a task that waits for an answer or a retry. This part of ``status_of`` needs no board."""
+def derive_awaiting_input_status(task: BoardTask) -> AwaitingInputStatus | None:
+    """Return the status of a task that waits for an answer or a retry, or else None.
+
+    This part of ``derive_task_status`` needs no board.
+    """
     if task.state != TaskState.STUCK:
-        return Asking(request) if task.state == TaskState.CLAIMED and (request := task.open_request) else None
+        return RunningAgentAsks(request) if task.state == TaskState.CLAIMED and (request := task.open_request) else None
     if not task.wait:
-        return OutOfTries(task.failures, last_return(task))
+        return OutOfTries(task.failures, find_last_return(task))
     code, reason = task.wait.outcome, task.wait.reason
-    return Asked(reason) if code == AttemptOutcome.QUESTION else Stuck(code, reason)
+    return EndedWithQuestion(reason) if code == AttemptOutcome.QUESTION else StuckUntilRetry(code, reason)
 
 
 def waits_for_person(status: TaskStatus) -> bool:
-    """Whether only a person's answer, verdict or retry can move the task on, whichever agents are present."""
-    return status.needs_person if isinstance(status, InReview) else isinstance(status, AwaitsInput | PlanProposed)
+    """Return whether only a person's answer, verdict or retry can advance the task, whichever agents are present."""
+    return (
+        status.needs_person if isinstance(status, InReview) else isinstance(status, AwaitingInputStatus | PlanProposed)
+    )
 
 
-def last_return(task: BoardTask) -> Returned | Answered | None:
-    """What last happened to an open or stuck task. None if it is new."""
+def find_last_return(task: BoardTask) -> TaskReturnReason | AnsweredReturn | None:
+    """Return why an open or stuck task last came back, or None if it is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
     if task.wait:
-        return Returned(task.wait.reason, task.wait.outcome, last.cause if last else None, task.wait.until_ms)
+        return TaskReturnReason(task.wait.reason, task.wait.outcome, last.cause if last else None, task.wait.until_ms)
     if last and last.outcome == AttemptOutcome.QUESTION and task.answers:
         answered = task.answers[-1]
         if answered.question.startswith(last.reason):  # the log links an answer to its attempt in no other way
-            return Answered(answered.answer)
+            return AnsweredReturn(answered.answer)
     if not task.reasons:
         return None
     if last and last.outcome == AttemptOutcome.INTERRUPTED and last.ended_ms == task.since_ms:
-        return Returned(task.reasons[-1], last.outcome, last.cause)
-    return Returned(task.reasons[-1])
+        return TaskReturnReason(task.reasons[-1], last.outcome, last.cause)
+    return TaskReturnReason(task.reasons[-1])
 
 
-def _open(name: str, board: Seen, workers: Workers | None) -> Open:
+def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkers | None) -> OpenStatus:
     task = board.tasks[name]
-    after = task.waits_for(board.tasks)
+    after = task.list_blocking_dependencies(board.tasks)
     if not after:
-        if workers and task.labels and not workers.have(task.labels):
-            return NoWorker(task.labels)
-        if first := scheduler.redone_after(board, name, workers):
-            return RedoneAfter(first)
-        if workers and (kinds := workers.left_to(task)):
-            return LeftToOthers(kinds, last_return(task))
+        if workers and task.labels and not workers.has_pool_with_labels(task.labels):
+            return NoMatchingWorker(task.labels)
+        if first := scheduler.find_task_to_redo_first(board, name, workers):
+            return WaitingForConflictingTask(first)
+        if workers and (kinds := workers.list_preferred_kinds(task)):
+            return LeftToOtherAgentKinds(kinds, find_last_return(task))
     if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED:
-        merges = task.wait.until_merges - scheduler.merges(board)
+        merges = task.wait.until_merges - scheduler.count_finished_tasks(board)
         if after or merges > 0:
-            return Blocked(task.wait.reason, after, merges)
-    return After(after) if after else Ready(last_return(task))
+            return BlockedAfterGivingUp(task.wait.reason, after, merges)
+    return WaitingForDependencies(after) if after else ReadyToClaim(find_last_return(task))
 
 
-def _submitted(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
+def _derive_submitted_status(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
     if task.goal and task.goal.proposal:
         return PlanProposed(task.goal.proposal)
     latest: dict[str, Attempt] = {}
@@ -302,24 +342,28 @@ def _submitted(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
     undecided = [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
     spent = budgets.task_spent(rules, task)
     needs_person = scheduler.needs_a_person(task, rules)
-    return InReview(task.holds or (), undecided, spent, needs_person, waiting_text(task), task.is_withheld)
+    return InReview(task.holds or (), undecided, spent, needs_person, explain_awaited_push(task), task.is_withheld)
 
 
-def _accepted(name: str, board: Seen, running: RunningCheck | None) -> Accepted:
-    """A delay goes before a check: a merger clears it before it checks, so the check's merger must have ended since."""
+def _derive_accepted_status(name: str, board: BoardSnapshot, running: RunningCheck | None) -> AcceptedStatus:
+    """Derive the status of an accepted task.
+
+    A delay takes precedence over a running check: a merger clears the delay before it checks, so the check's merger
+    must have ended since.
+    """
     task = board.tasks[name]
     if task.goal and task.goal.added:
-        return Planned(task.goal.added)
+        return GoalPlanned(task.goal.added)
     if task.pull_request and task.is_delivered:
-        if not recorded_dependencies(task):
-            return Delivered(task.pull_request.url)
-        after = tuple(each.task for each in unmerged_dependencies(name, board.tasks))
-        closed = tuple(each for each in after if has_closed_request(board.tasks[each]))
-        return Delivered(task.pull_request.url, is_draft=True, after=after, closed=closed)
-    if unpushed := waiting_text(task):
-        return Delayed(unpushed, UNPUSHED)
+        if not get_recorded_dependencies(task):
+            return AwaitingForgeMerge(task.pull_request.url)
+        after = tuple(each.task for each in list_unmerged_dependencies(name, board.tasks))
+        closed = tuple(each for each in after if has_closed_pull_request(board.tasks[each]))
+        return AwaitingForgeMerge(task.pull_request.url, is_draft=True, after=after, closed=closed)
+    if unpushed := explain_awaited_push(task):
+        return MergeDelayed(unpushed, UNPUSHED_REASON_CODE)
     if task.delay:
-        return Delayed(task.delay, task.delay_cause or None)
+        return MergeDelayed(task.delay, task.delay_cause or None)
     if running and name in running.tasks:
-        return Checking(running)
-    return Queued() if task.commit else Completed()
+        return BeingChecked(running)
+    return QueuedForMerge() if task.commit else CompletedWithoutMerge()

@@ -1,8 +1,10 @@
-"""The rules of the submission gate: what is refused, what only a person may approve, and what a reviewer is told.
+"""Defines the rules of the submission gate: what is refused, what only a person may approve, and what a reviewer is
+told.
 
-    inspection = inspect([FileChange("parser.py", lines=scan(added_text))], Project(check="make test"))
+    change = FileChange("parser.py", lines=scan(added_text))
+    inspection = apply_gate_rules([change], GateContext(check="make test"))
 
-A refusal costs the task a try, so it names the files and the remedy. A hold costs no try, but nothing moves until a
+A refusal counts as a failed attempt, so it names the files and the remedy. A hold does not, but nothing moves until a
 person comes, so it needs a good reason. ``workspace/gate.py`` gathers the facts from git.
 """
 
@@ -14,133 +16,147 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS, CHECK_SETTINGS, MANIFESTS, TEST_FILES
-from cluster.agents.policy.ecosystems.settings import has_several_purposes, settings_in
-from cluster.agents.policy.inert_text import inert
-from cluster.agents.policy.paths import literal, matches
+from cluster.agents.policy.ecosystems.files import (
+    CHECK_SECTIONS_BY_FILE,
+    CHECK_SETTINGS_FILE_PATTERNS,
+    MANIFEST_FILE_PATTERNS,
+    TEST_FILE_PATTERNS,
+)
+from cluster.agents.policy.ecosystems.settings import extract_check_settings, is_multi_purpose_file
+from cluster.agents.policy.inert_text import sanitize_for_forge
+from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
-from cluster.agents.policy.text import clean, listed, one_line, scanner, short_line
+from cluster.agents.policy.text import format_name_list, get_secret_scanner, sanitize_text, to_one_line, to_short_line
 from swoosh import limits
 from swoosh.regions.board.submissions import NOTES_MAX
-from swoosh.text import legible
+from swoosh.text import replace_unprintable
 
-LARGE_BYTES = 10_000_000
-MARKER_SIZE = 7
-OTHER_VERSION = ".other-version"
-_FILES_NAMED = 10
+LARGE_FILE_BYTES = 10_000_000
+DEFAULT_CONFLICT_MARKER_SIZE = 7
+OTHER_VERSION_SUFFIX = ".other-version"
+_LISTED_FILES_MAX = 10
 
-HOOK_FILES = (
+HOOK_FILE_PATTERNS = (
     *("/.husky", "/.huskyrc*", "/husky.config.*", "/.githooks", "/.pre-commit-config.y*ml", "/prek.toml"),
     *("/lefthook*.y*ml", "/.lefthook*", "/lefthook.toml", "/lefthook.json", "/.config/lefthook*", "/.overcommit.yml"),
     *(".lintstagedrc*", "lint-staged.config.*", "/.commitlintrc*", "/commitlint.config.*", "/.gitlint"),
     *("/.simple-git-hooks.*", "/simple-git-hooks.*"),
 )
-"""Where the common hook managers keep their hooks and settings."""
-_HOOK_SECTIONS = ("husky", "lint-staged", "simple-git-hooks", "commitlint")
-"""The same within package.json."""
-CI_FILES = (
+"""The common git hook managers keep their hooks and settings in these files."""
+_PACKAGE_JSON_HOOK_SECTIONS = ("husky", "lint-staged", "simple-git-hooks", "commitlint")
+"""The common git hook managers keep their settings in these sections of package.json."""
+CI_FILE_PATTERNS = (
     *("/.github/workflows", "/.gitea/workflows", "/.forgejo/workflows", "/.gitlab-ci.yml", "/.circleci", "/.ci"),
     *("/.travis.yml", "/Jenkinsfile", "/azure-pipelines.yml", "/.buildkite", "/.woodpecker*"),
 )
 
-_MARKER = re.compile(r"^(<{3,}|>{3,}) \S.*", re.MULTILINE)
-"""The first or last line of a conflict. Git always adds a label, which the underline of a heading does not have."""
-_TEST = re.compile(
+_CONFLICT_MARKER_PATTERN = re.compile(r"^(<{3,}|>{3,}) \S.*", re.MULTILINE)
+"""This matches the first or last line of a conflict.
+
+Git always adds a label, which the underline of a heading does not have.
+"""
+_TEST_DEFINITION_PATTERN = re.compile(
     r"^[ \t]*+(?:(?:async )?def test|func Test|(?:it|test)[( ] ?[\"'`]|#\[(?:\w+::)?test\b|@Test\b)", re.MULTILINE
 )
-_SKIP = re.compile(
+_SKIPPED_TEST_PATTERN = re.compile(
     r"\b(?:mark\.(?:skip|xfail)|(?:pytest|unittest)\.(?:skip|xfail)|(?:it|test|describe)\.(?:skip|only)\b|t\.Skip)"
     r"|#\[ignore|@Disabled"
 )
-_PLACEHOLDER = re.compile(
+_PLACEHOLDER_SECRET_PATTERN = re.compile(
     r"example|sample|dummy|fake|mock|test|placeholder|your|change.?me|redacted|xxxxx|000000|123456|abcdef"
     r"|eyJzdWIiOiIxMjM0NTY3ODkw",  # the token that every introduction to JWT shows
     re.IGNORECASE,
 )
-_OUR_TRAILER = re.compile(r"^[ \t]*(?:approved-by|done-by|task|swoosh-[\w-]+)[ \t]*:.*", re.IGNORECASE | re.MULTILINE)
+_SWOOSH_TRAILER_PATTERN = re.compile(
+    r"^[ \t]*(?:approved-by|done-by|task|swoosh-[\w-]+)[ \t]*:.*", re.IGNORECASE | re.MULTILINE
+)
 
 
-class Kind(Enum):
-    """What a path is in a commit."""
+class TreeEntryKind(Enum):
+    """Says whether a path in a commit is a file, a symbolic link or a gitlink."""
 
     FILE = auto()
     LINK = auto()
     GITLINK = auto()
-    """A pointer to a commit of another repository."""
+    """The path points to a commit of another repository."""
 
 
 @dataclass(frozen=True, slots=True)
-class Secret:
-    """A likely secret, and the rule that found it. ``value`` is only for comparing, and must never be shown."""
+class SuspectedSecret:
+    """Holds a likely secret and the rule that found it. ``value`` is only for comparing, and must never be shown."""
 
     rule: str
     value: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
-class Lines:
-    """What the rules need from the changed lines of a file. ``scan`` makes it; ``+`` joins the parts of a long diff.
+class ChangedLinesScan:
+    """Holds the facts about a file's changed lines that the rules need.
+
+    ``scan`` builds it, and ``+`` joins the parts of a long diff.
 
     Attributes:
-        markers: for each line that looks like a conflict marker, how many more of it there are now.
-        secrets: those in the added lines.
-        tests: how many more tests the file defines now.
-        skips: how many more marks it has that keep tests from running.
-        has_removals: lines were removed or changed.
+        markers: It counts the net additions of each line that looks like a conflict marker.
+        secrets: These secrets are in the added lines.
+        tests: It is the net number of added test definitions.
+        skips: It is the net number of added marks that keep tests from running.
+        has_removals: Lines were removed or changed.
     """
 
     markers: Counter[str] = field(default_factory=Counter)
-    secrets: frozenset[Secret] = frozenset()
+    secrets: frozenset[SuspectedSecret] = frozenset()
     tests: int = 0
     skips: int = 0
     has_removals: bool = False
 
-    def __add__(self, other: Lines) -> Lines:
+    def __add__(self, other: ChangedLinesScan) -> ChangedLinesScan:
         markers = self.markers.copy()
         markers.update(other.markers)  # unlike +, this keeps negative counts
         tests, skips = self.tests + other.tests, self.skips + other.skips
-        return Lines(markers, self.secrets | other.secrets, tests, skips, self.has_removals or other.has_removals)
+        return ChangedLinesScan(
+            markers, self.secrets | other.secrets, tests, skips, self.has_removals or other.has_removals
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class FileChange:
-    """One changed path. The defaults describe a new, small file.
+    """Describes one changed path. The defaults describe a new, small file.
 
     Attributes:
-        old: what was there before; None if nothing was.
-        new: what is there now; None if it was deleted.
-        moved_from: its earlier path, if it was renamed. ``old`` and ``old_size`` are then those of that path.
-        link: where a link points.
-        marker_size: the length of conflict markers in this file, by its attribute ``conflict-marker-size``.
-        texts: its content before and after, if ``needs_texts`` asks for that.
+        old: It is the previous kind of entry, or None if the path did not exist.
+        new: It is the current kind of entry, or None if the path was deleted.
+        moved_from: It is the earlier path of a renamed file. ``old`` and ``old_size`` then describe that path.
+        link: It is the target of a symbolic link.
+        marker_size: It is the length of conflict markers in this file, from its attribute ``conflict-marker-size``.
+        texts: It holds the content before and after, if ``needs_file_content`` asks for that.
     """
 
     path: str
-    old: Kind | None = None
-    new: Kind | None = Kind.FILE
-    lines: Lines = Lines()
+    old: TreeEntryKind | None = None
+    new: TreeEntryKind | None = TreeEntryKind.FILE
+    lines: ChangedLinesScan = ChangedLinesScan()
     size: int = 0
     old_size: int = 0
     moved_from: str | None = None
     link: str = ""
-    marker_size: int = MARKER_SIZE
+    marker_size: int = DEFAULT_CONFLICT_MARKER_SIZE
     texts: tuple[str, str] | None = None
 
     @property
     def paths(self) -> tuple[str, ...]:
-        """Its path, and the earlier one if it was renamed."""
+        """This holds the file's path, and also its earlier path if it was renamed."""
         return (self.path,) if self.moved_from is None else (self.path, self.moved_from)
 
 
 @dataclass(frozen=True, slots=True)
-class Project:
-    """What the rules need to know besides the changes.
+class GateContext:
+    """Holds the facts about the project that the gate's rules need besides the changes.
 
     Attributes:
-        ignored: the user's ignored files and, with a slash at the end, folders. Those near a changed path are enough.
-        submodules: the paths that the submission's .gitmodules names.
-        known_secrets: values that the base commit already has, in whatever file.
-        hook_files: patterns for the files that make up the commit hooks.
+        ignored: It lists the user's ignored files, and folders with a final slash. Those near a changed path suffice.
+        submodules: The submission's .gitmodules names these paths.
+        known_secrets: The base commit already has these values in some file.
+        hook_files: These patterns match the files that make up the commit hooks.
     """
 
     check: str = ""
@@ -149,12 +165,15 @@ class Project:
     ignored: Collection[str] = ()
     submodules: Collection[str] = ()
     known_secrets: Collection[str] = field(default=(), repr=False)
-    hook_files: Sequence[str] = HOOK_FILES
+    hook_files: Sequence[str] = HOOK_FILE_PATTERNS
 
 
 @dataclass(frozen=True, slots=True)
-class Inspection:
-    """The gate's answer, as cleaned sentences. See ``Submission`` and ``GateRefusal`` for their use."""
+class GateInspection:
+    """Holds the gate's refusals, holds and remarks as cleaned sentences.
+
+    See ``Submission`` and ``GateRefusal`` for their use.
+    """
 
     refusals: tuple[str, ...] = ()
     holds: tuple[str, ...] = ()
@@ -162,63 +181,74 @@ class Inspection:
     changes: tuple[FileChange, ...] = field(default=(), compare=False)
 
 
-NOTHING_CHANGED = "nothing was changed: the files are the same as before the task"
-NO_COMMON_HISTORY = (
+NOTHING_CHANGED_REFUSAL = "nothing was changed: the files are the same as before the task"
+NO_COMMON_HISTORY_REFUSAL = (
     "the work has no common history with the commit on which it was to begin; do not start a new history, as "
     "`git switch --orphan` and `git init` do"
 )
 
 
-def inspect(changes: Sequence[FileChange], project: Project) -> Inspection:
+def apply_gate_rules(changes: Sequence[FileChange], project: GateContext) -> GateInspection:
     """Apply all rules to the difference between two commits."""
     if not changes:
-        return Inspection(refusals=(NOTHING_CHANGED,))
-    refusals, holds, remarks = (notes(rule(changes, project)) for rule in (_refusals, _holds, _remarks))
-    return Inspection(refusals, holds, remarks, tuple(changes))
+        return GateInspection(refusals=(NOTHING_CHANGED_REFUSAL,))
+    refusals, holds, remarks = (
+        limit_board_notes(rule(changes, project)) for rule in (_find_refusals, _find_holds, _find_remarks)
+    )
+    return GateInspection(refusals, holds, remarks, tuple(changes))
 
 
-def notes(sentences: Iterable[str]) -> tuple[str, ...]:
-    """Sentences as the board accepts them: cleaned, not too long and not too many."""
-    kept = [text for each in dict.fromkeys(sentences) if (text := clean(each)[: limits.TEXT_CHARS_MAX].strip())]
+def limit_board_notes(sentences: Iterable[str]) -> tuple[str, ...]:
+    """Clean and truncate the sentences and limit their number, so that the board accepts them."""
+    kept = [text for each in dict.fromkeys(sentences) if (text := sanitize_text(each)[: limits.TEXT_CHARS_MAX].strip())]
     if len(kept) > NOTES_MAX:
         kept[NOTES_MAX - 1 :] = [f"and {len(kept) - NOTES_MAX + 1} more"]
     return tuple(kept)
 
 
-def _naming(paths: Iterable[str], sentence: str) -> Iterator[str]:
-    """The sentence with the paths in place of ``{}``; nothing if there are no paths."""
-    if names := [short_line(path) for path in paths]:
-        yield sentence.format(listed(names, _FILES_NAMED))
+def _format_with_paths(paths: Iterable[str], sentence: str) -> Iterator[str]:
+    """Yield the sentence with the paths in place of ``{}``. Yield nothing if there are no paths."""
+    if names := [to_short_line(path) for path in paths]:
+        yield sentence.format(format_name_list(names, _LISTED_FILES_MAX))
 
 
 # --- lines ------------------------------------------------------------------------------------------------------------
 
 
-def scan(added: str, removed: str = "") -> Lines:
-    """What the rules need from the lines that were added to a file, and from those that were removed."""
-    markers = Counter(found[0].rstrip() for found in _MARKER.finditer(added))
-    markers.subtract(found[0].rstrip() for found in _MARKER.finditer(removed))
-    tests, skips = (len(each.findall(added)) - len(each.findall(removed)) for each in (_TEST, _SKIP))
-    return Lines(markers, _secrets(added), tests, skips, bool(removed.strip()))
+def scan(added: str, removed: str = "") -> ChangedLinesScan:
+    """Scan the added and removed lines of a file for the facts that the rules need."""
+    markers = Counter(found[0].rstrip() for found in _CONFLICT_MARKER_PATTERN.finditer(added))
+    markers.subtract(found[0].rstrip() for found in _CONFLICT_MARKER_PATTERN.finditer(removed))
+    tests, skips = (
+        len(each.findall(added)) - len(each.findall(removed))
+        for each in (_TEST_DEFINITION_PATTERN, _SKIPPED_TEST_PATTERN)
+    )
+    return ChangedLinesScan(markers, _find_likely_secrets(added), tests, skips, bool(removed.strip()))
 
 
-def _secrets(text: str) -> frozenset[Secret]:
-    """The scanner's findings, without placeholders and code. The scanner alone is made for the log, and is stricter."""
-    if scanner().redact_text(text) == text:
+def _find_likely_secrets(text: str) -> frozenset[SuspectedSecret]:
+    """Return the secrets that the scanner finds, without placeholders and code.
+
+    The scanner alone is made for the log, and is stricter.
+    """
+    if get_secret_scanner().redact_text(text) == text:
         return frozenset()
     found = set()
-    for rule, probe in scanner().policy.probes:
+    for rule, probe in get_secret_scanner().policy.probes:
         for match in probe.regex.finditer(text):
             lines = re.split(r"\s|\\[nr]", match[1])
             value = max(lines, key=len)  # of a private key, one line stands for all
             is_assignment = probe.folds
-            if not _PLACEHOLDER.search(value) and not (is_assignment and _is_made_of_words(value)):
-                found.add(Secret(rule.name, value))
+            if not _PLACEHOLDER_SECRET_PATTERN.search(value) and not (is_assignment and _is_made_of_words(value)):
+                found.add(SuspectedSecret(rule.name, value))
     return frozenset(found)
 
 
 def _is_made_of_words(value: str) -> bool:
-    """Whether a value reads like ``settings.oauth2_access_token``. In a random one, case and digits alternate often."""
+    """Return whether a value reads like ``settings.oauth2_access_token``.
+
+    In a random value, case and digits alternate often.
+    """
     words = re.findall(r"[A-Z]?[a-z]+|[A-Z]+|\d+", value)
     return sum(map(len, words)) >= 3.5 * len(words) and not re.search(r"(?i)[0-9a-f]{12}", value)
 
@@ -226,141 +256,154 @@ def _is_made_of_words(value: str) -> bool:
 # --- refusals ---------------------------------------------------------------------------------------------------------
 
 
-def _refusals(changes: Sequence[FileChange], project: Project) -> Iterator[str]:
+def _find_refusals(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
     present = [each for each in changes if each.new is not None]
     new = [each for each in present if each.old is not each.new or each.moved_from is not None]
-    yield from _naming(
-        (each.path for each in present if each.new is Kind.LINK and _leaves(each.path, each.link)),
+    yield from _format_with_paths(
+        (each.path for each in present if each.new is TreeEntryKind.LINK and _does_link_escape(each.path, each.link)),
         "a symbolic link points out of the repository: {}; delete it, or point it to a file of the repository by the "
         "shortest relative path",
     )
-    yield from _naming(
-        _replacing(new, project.ignored),
+    yield from _format_with_paths(
+        _find_paths_overwriting_ignored(new, project.ignored),
         "merging this would replace files that git ignores in the user's checkout: {}; delete it from your work, or "
         "give it another name. If the task needs this very path, ask the user to move theirs away",
     )
-    yield from _naming(
-        (each.path for each in new if each.new is Kind.GITLINK and each.path not in project.submodules),
+    yield from _format_with_paths(
+        (each.path for each in new if each.new is TreeEntryKind.GITLINK and each.path not in project.submodules),
         "only a pointer to another git repository would be merged, without its files: {}; run `git rm --cached` on it "
         "and delete the .git inside it, or add it with `git submodule add`",
     )
-    yield from _naming(
-        (each.path for each in present if _has_markers(each)),
+    yield from _format_with_paths(
+        (each.path for each in present if _has_conflict_markers(each)),
         "conflict markers are left in {}; keep what both sides want, and delete the marker lines. If they are meant "
         "as an example, indent them, or give the file the attribute conflict-marker-size=32 in .gitattributes",
     )
-    yield from _naming(
-        (each.path for each in new if each.path.endswith(OTHER_VERSION)),
+    yield from _format_with_paths(
+        (each.path for each in new if each.path.endswith(OTHER_VERSION_SUFFIX)),
         "the other side of a conflict is left in {}; delete it once the file beside it has the right content",
     )
 
 
-def _leaves(path: str, link: str) -> bool:
-    """Whether a link leads out of the checkout, or into its git folder. Where ``name/..`` leads depends on whether
-    ``name`` is a link, so that counts too."""
+def _does_link_escape(path: str, link: str) -> bool:
+    """Return whether a symbolic link leads out of the checkout, or into its git folder.
+
+    ``name/..`` counts too, because its target depends on whether ``name`` is a link.
+    """
     parts = [part for part in link.split("/") if part not in ("", ".")]
     ups = parts.count("..")
     return link.startswith("/") or ups > path.count("/") or ".." in parts[ups:] or ".git" in map(str.lower, parts)
 
 
-def _replacing(new: Sequence[FileChange], ignored: Collection[str]) -> Iterator[str]:
-    """The new paths for which git would delete something ignored, as it does without asking."""
+def _find_paths_overwriting_ignored(new: Sequence[FileChange], ignored: Collection[str]) -> Iterator[str]:
+    """Yield the new paths for which git would delete an ignored file or folder, which it does without asking."""
     files = {path for path in ignored if not path.endswith("/")}
-    taken = files.union(*map(folders_above, ignored))
-    return (each.path for each in new if each.path in taken or not files.isdisjoint(folders_above(each.path)))
+    taken = files.union(*map(list_parent_folders, ignored))
+    return (each.path for each in new if each.path in taken or not files.isdisjoint(list_parent_folders(each.path)))
 
 
-def folders_above(path: str) -> list[str]:
-    """``a`` and ``a/b`` for ``a/b/c``."""
+def list_parent_folders(path: str) -> list[str]:
+    """List the folders above a path, so that ``a/b/c`` gives ``a`` and ``a/b``."""
     return [path[:at] for at, character in enumerate(path) if character == "/"]
 
 
-def _has_markers(change: FileChange) -> bool:
+def _has_conflict_markers(change: FileChange) -> bool:
     return any(count > 0 and line.index(" ") == change.marker_size for line, count in change.lines.markers.items())
 
 
 # --- holds ------------------------------------------------------------------------------------------------------------
 
 
-def _holds(changes: Sequence[FileChange], project: Project) -> Iterator[str]:
-    yield from _naming(
-        (path for each in changes for path in each.paths if matches(project.protected, path)),
+def _find_holds(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
+    yield from _format_with_paths(
+        (path for each in changes for path in each.paths if matches_path_patterns(project.protected, path)),
         "it changes protected paths: {}",
     )
-    yield from _naming(
+    yield from _format_with_paths(
         (f"{each.path} ({each.size / 1e6:.0f} MB)" for each in changes if is_very_large(each)),
         "it adds very large files, which would stay in the history for ever: {}",
     )
     for each in changes:
         if rules := {secret.rule for secret in each.lines.secrets if secret.value not in project.known_secrets}:
-            yield f"it adds what looks like a secret ({', '.join(sorted(rules))}) to {short_line(each.path)}"
+            yield f"it adds what looks like a secret ({', '.join(sorted(rules))}) to {to_short_line(each.path)}"
 
 
 def is_very_large(change: FileChange) -> bool:
-    """Whether a file is over the limit. One that was about as large before does not count."""
-    return change.size > max(LARGE_BYTES, 2 * change.old_size)
+    """Return whether a file exceeds the size limit. A file that was about as large before does not count."""
+    return change.size > max(LARGE_FILE_BYTES, 2 * change.old_size)
 
 
 # --- remarks ----------------------------------------------------------------------------------------------------------
 
 
-def _remarks(changes: Sequence[FileChange], project: Project) -> Iterator[str]:
-    yield from _naming((each.paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}")
+def _find_remarks(changes: Sequence[FileChange], project: GateContext) -> Iterator[str]:
+    yield from _format_with_paths(
+        (each.paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}"
+    )
     if sum(each.lines.tests for each in changes) < 0:  # else they were moved to other files
-        yield from _naming((each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}")
+        yield from _format_with_paths((each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}")
     scripts = set(re.findall(r"(?:\./)?([^\s;&|()<>'\"=]+)", f"{project.check} {project.setup}"))
-    yield from _naming((each.path for each in changes if _changes_check(each, scripts)), CHANGES_CHECK + ": {}")
-    yield from _naming(
-        (path for each in changes for path in each.paths if matches(project.hook_files, path)),
+    yield from _format_with_paths(
+        (each.path for each in changes if _changes_check_settings(each, scripts)), CHANGES_CHECK + ": {}"
+    )
+    yield from _format_with_paths(
+        (path for each in changes for path in each.paths if matches_path_patterns(project.hook_files, path)),
         "it changes the commit hooks: {}",
     )
 
 
 def deletes_test_file(change: FileChange) -> bool:
-    """Whether a test file is deleted, or gets a name that no test has."""
-    is_gone = change.new is None or (change.moved_from is not None and not matches(TEST_FILES, change.path))
-    return is_gone and matches(TEST_FILES, change.paths[-1])
+    """Return whether the change deletes a test file, or renames it so that it no longer looks like a test."""
+    is_gone = change.new is None or (
+        change.moved_from is not None and not matches_path_patterns(TEST_FILE_PATTERNS, change.path)
+    )
+    return is_gone and matches_path_patterns(TEST_FILE_PATTERNS, change.paths[-1])
 
 
-def _changes_check(change: FileChange, scripts: Collection[str]) -> bool:
-    if change.texts is not None and change.path.rpartition("/")[2] in CHECK_SECTIONS:
-        before, after = (settings_in(change.path, text, _HOOK_SECTIONS) for text in change.texts)
+def _changes_check_settings(change: FileChange, scripts: Collection[str]) -> bool:
+    if change.texts is not None and change.path.rpartition("/")[2] in CHECK_SECTIONS_BY_FILE:
+        before, after = (
+            extract_check_settings(change.path, text, _PACKAGE_JSON_HOOK_SECTIONS) for text in change.texts
+        )
         return before != after
-    return any(path in scripts or matches((*CHECK_SETTINGS, *CI_FILES), path) for path in change.paths)
+    return any(
+        path in scripts or matches_path_patterns((*CHECK_SETTINGS_FILE_PATTERNS, *CI_FILE_PATTERNS), path)
+        for path in change.paths
+    )
 
 
-def needs_texts(path: str) -> bool:
-    """Whether the rules, or the findings, compare the content of this file."""
-    return has_several_purposes(path) or matches((*MANIFESTS, "tox.ini", "tox.toml"), path)
+def needs_file_content(path: str) -> bool:
+    """Return whether the rules or the findings compare the content of this file."""
+    return is_multi_purpose_file(path) or matches_path_patterns((*MANIFEST_FILE_PATTERNS, "tox.ini", "tox.toml"), path)
 
 
 # --- commit messages --------------------------------------------------------------------------------------------------
 
 
-def hook_files(*paths: str) -> tuple[str, ...]:
-    """Patterns for the files of the common hook managers, and for these files and folders."""
-    return (*HOOK_FILES, *map(literal, paths))
+def build_hook_file_patterns(*paths: str) -> tuple[str, ...]:
+    """Return patterns for the files of the common hook managers, and for these files and folders."""
+    return (*HOOK_FILE_PATTERNS, *map(build_exact_path_pattern, paths))
 
 
-def is_fit_message(message: str, task: str) -> bool:
-    """Whether an agent's commit message may enter the target's history.
+def is_acceptable_commit_message(message: str, task: str) -> bool:
+    """Return whether an agent's commit message may enter the target's history.
 
-    It may not with control characters, a secret, or a trailer that only SWOOSH writes, such as that of a snapshot.
+    It must not contain control characters, a secret, or a trailer that only SWOOSH writes, such as that of a snapshot.
     """
-    forged = any(line.strip() != f"Task: {task}" for line in _OUR_TRAILER.findall(message))
-    return not forged and legible(message) == message and not _secrets(message)
+    forged = any(line.strip() != f"Task: {task}" for line in _SWOOSH_TRAILER_PATTERN.findall(message))
+    return not forged and replace_unprintable(message) == message and not _find_likely_secrets(message)
 
 
-def title_message(title: str, task: str, body: str = "") -> str:
-    """The message of a commit that the gate makes. The title stays one line, and cannot pass for a trailer."""
-    subject = inert(clean(one_line(title)))
-    if not subject or _OUR_TRAILER.match(subject):
+def build_gate_commit_message(title: str, task: str, body: str = "") -> str:
+    """Build the message of a commit that the gate makes. The title stays on one line, and cannot pass for a trailer."""
+    subject = sanitize_for_forge(sanitize_text(to_one_line(title)))
+    if not subject or _SWOOSH_TRAILER_PATTERN.match(subject):
         subject = f"Task {task} {subject}".strip()
-    return with_trailer(f"{subject}\n\n{body}", task)
+    return append_task_trailer(f"{subject}\n\n{body}", task)
 
 
-def with_trailer(message: str, task: str) -> str:
-    """The message with the trailer ``Task: ID``, after the trailers that it already has."""
+def append_task_trailer(message: str, task: str) -> str:
+    """Append the trailer ``Task: ID`` to the message, after the trailers that it already has."""
     message, trailer = message.strip(), f"Task: {task}"
     last = message.partition("\n\n")[2].rpartition("\n\n")[2].splitlines()
     if trailer in last:

@@ -1,4 +1,4 @@
-"""What differs between a submission and the one that was approved before it.
+"""Finds the differences between a submission and the one that was approved before it.
 
 The two begin at different commits of the target. So their diffs are compared, hunk by hunk and without line numbers,
 and the work that others have merged in between does not appear as a difference.
@@ -18,14 +18,16 @@ from swoosh.state import AttemptOutcome, AttemptRole, BoardTask
 
 DIFF_CHARS_MAX = 500_000
 """A longer diff may have been cut off, and is not compared."""
-_FILE = re.compile(r"^(?=diff --git )", re.MULTILINE)
-_HUNK = re.compile(r"^(?=@@ )", re.MULTILINE)
-_BLOBS = re.compile(r"^(?:index|similarity index) .*\n", re.MULTILINE)
-_LINE_NUMBERS = re.compile(r"\A@@ [^@]*")
+_FILE_START_PATTERN = re.compile(r"^(?=diff --git )", re.MULTILINE)
+_HUNK_START_PATTERN = re.compile(r"^(?=@@ )", re.MULTILINE)
+_INDEX_LINE_PATTERN = re.compile(r"^(?:index|similarity index) .*\n", re.MULTILINE)
+_HUNK_LINE_NUMBERS_PATTERN = re.compile(r"\A@@ [^@]*")
 
 
 class Interdiff(NamedTuple):
-    """The hunks that only the ``approved`` diff has, and those that only the ``present`` one has, each as a patch."""
+    """Holds the hunks that only the ``approved`` diff has, and those that only the ``present`` one has, each as a
+    patch.
+    """
 
     approved: str
     present: str
@@ -36,12 +38,14 @@ class _Hunk(NamedTuple):
     text: str
 
     @property
-    def key(self) -> tuple[str, str]:
-        return self.header, _LINE_NUMBERS.sub("", self.text)
+    def comparison_key(self) -> tuple[str, str]:
+        return self.header, _HUNK_LINE_NUMBERS_PATTERN.sub("", self.text)
 
 
-def approved_commit(task: BoardTask) -> str | None:
-    """The last submission that was reviewed before the present one, if it was approved and could not be merged."""
+def find_previously_approved_commit(task: BoardTask) -> str | None:
+    """Return the last submission that was reviewed before the current one, if it was approved but could not be
+    merged.
+    """
     earlier = [each for each in task.past_verdicts or () if each.attempt < task.claims]
     if not earlier or earlier[-1].verdict != APPROVE or not is_commit(earlier[-1].commit):
         return None
@@ -50,22 +54,25 @@ def approved_commit(task: BoardTask) -> str | None:
     return earlier[-1].commit if was_sent_back else None
 
 
-def interdiff(approved: str, present: str) -> Interdiff | None:
-    """Compare two of git's diffs. None if one is too long."""
+def compute_interdiff(approved: str, present: str) -> Interdiff | None:
+    """Compare two git diffs. Return None if one of them is too long."""
     if max(len(approved), len(present)) > DIFF_CHARS_MAX:
         return None
-    old, new = list(_hunks(approved)), list(_hunks(present))
-    return Interdiff(_only_in(old, new), _only_in(new, old))
+    old, new = list(_split_into_hunks(approved)), list(_split_into_hunks(present))
+    return Interdiff(_format_unmatched_hunks(old, new), _format_unmatched_hunks(new, old))
 
 
-def _hunks(diff: str) -> Iterator[_Hunk]:
-    """A file without lines, such as a binary one, is one hunk. Only its blobs tell its versions apart."""
-    for file in filter(None, _FILE.split(diff)):
-        header, *hunks = _HUNK.split(file)
-        yield from [_Hunk(_BLOBS.sub("", header), each) for each in hunks] or [_Hunk(header, "")]
+def _split_into_hunks(diff: str) -> Iterator[_Hunk]:
+    """Yield the hunks of a diff.
+
+    A file without lines, such as a binary one, is one hunk, and only its blob ids tell its versions apart.
+    """
+    for file in filter(None, _FILE_START_PATTERN.split(diff)):
+        header, *hunks = _HUNK_START_PATTERN.split(file)
+        yield from [_Hunk(_INDEX_LINE_PATTERN.sub("", header), each) for each in hunks] or [_Hunk(header, "")]
 
 
-def _only_in(hunks: Sequence[_Hunk], others: Sequence[_Hunk]) -> str:
-    surplus = Counter(each.key for each in hunks) - Counter(each.key for each in others)
-    files = groupby((each for each in hunks if each.key in surplus), lambda each: each.header)
+def _format_unmatched_hunks(hunks: Sequence[_Hunk], others: Sequence[_Hunk]) -> str:
+    surplus = Counter(each.comparison_key for each in hunks) - Counter(each.comparison_key for each in others)
+    files = groupby((each for each in hunks if each.comparison_key in surplus), lambda each: each.header)
     return "".join(header + "".join(each.text for each in its_hunks) for header, its_hunks in files)

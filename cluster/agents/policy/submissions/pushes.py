@@ -1,7 +1,8 @@
-"""What may be pushed to the remote that machines share, and what its refusals mean.
+"""Decides what may be pushed to the remote that machines share, and interprets the remote's refusals.
 
-Whoever can read the remote sees all that is pushed, and a forge runs a pushed CI file with the repository's secrets.
-Neither can be undone, so such work is withheld until an operator has decided. ``git/outgoing.py`` gathers the facts.
+Everybody who can read the remote sees all that is pushed, and a forge runs a pushed CI file with the repository's
+secrets. Neither can be undone, so such work is withheld until an operator has decided. ``git/outgoing.py`` gathers the
+facts.
 """
 
 from __future__ import annotations
@@ -11,23 +12,30 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from cluster.agents.policy.paths import matches
-from cluster.agents.policy.submissions.gate_rules import CI_FILES, notes
-from cluster.agents.policy.text import clean, named_files, one_line, short_line, tail
+from cluster.agents.policy.paths import matches_path_patterns
+from cluster.agents.policy.submissions.gate_rules import CI_FILE_PATTERNS, limit_board_notes
+from cluster.agents.policy.text import format_path_list, sanitize_tail, sanitize_text, to_one_line, to_short_line
 
-ALL_PATHS = ("*",)
-"""Stands for the protected paths where the project's rules are not at hand."""
+ALL_PATHS_PATTERNS = ("*",)
+"""This treats every path as protected, for use where the project's rules are not available."""
 
-_RUN_BY_CI = (*CI_FILES, "/.github/actions", "/.gitea/actions", "/.forgejo/actions", "/.gitlab/ci", "/.drone.yml")
-_NO_ACCESS = re.compile(
+_CI_EXECUTED_FILE_PATTERNS = (
+    *CI_FILE_PATTERNS,
+    "/.github/actions",
+    "/.gitea/actions",
+    "/.forgejo/actions",
+    "/.gitlab/ci",
+    "/.drone.yml",
+)
+_ACCESS_DENIED_PATTERN = re.compile(
     r"rejected\]|denied|not allowed|read.only|write access|insufficient permission"
     r"|error: 40[13]|authentication failed|not read (?:username|password)|repository not found",
     re.IGNORECASE,
 )
-"""What git, SSH and forges say if the user lacks a permission. Waiting does not help then."""
-_DECLINED = re.compile(r"\[remote rejected\]")
-_BUSY = re.compile(r"cannot lock ref|failed to (?:lock|update ref)|internal server error", re.IGNORECASE)
-_NOT_THE_WORK = re.compile(
+"""This matches the messages of git, SSH and forges about a missing permission. Waiting does not help then."""
+_REMOTE_REJECTED_PATTERN = re.compile(r"\[remote rejected\]")
+_REMOTE_BUSY_PATTERN = re.compile(r"cannot lock ref|failed to (?:lock|update ref)|internal server error", re.IGNORECASE)
+_NON_CONTENT_REJECTION_PATTERN = re.compile(
     r"protected branch|protected from (?:force push|deletion|unverified)|permission denied for writing"  # Gitea
     r"|creations being restricted|cannot (?:update this protected|force-push|delete this)|through a pull request"
     r"|verified signatures|workflows?`? (?:scope|permission)|create or update workflow|private email"  # GitHub
@@ -36,68 +44,81 @@ _NOT_THE_WORK = re.compile(
     r"|unpacker error|unable to (?:create temporary|migrate)|insufficient permission|quota|archived|read.only",
     re.IGNORECASE,
 )
-"""Rules about branches, identities and tokens, and a remote's own troubles. No agent can mend these."""
+"""This matches rejections due to rules about branches, identities and tokens, or to the remote's own errors.
+
+No agent can fix these.
+"""
 
 
 @dataclass(frozen=True, slots=True)
-class Scan:
-    """What the scan before a push must know.
+class PushScanOptions:
+    """Configures the scan that runs before a push.
 
     Attributes:
-        protected: the project's protected paths. None are needed for accepted work, since an operator has approved it.
-        cleared: commits that need no scan, with their ancestors: the base of the work, or what an operator has allowed.
+        protected: These are the project's protected paths. Accepted work needs none, since an operator has approved it.
+        cleared: These commits and their ancestors need no scan. They are the work's base, or were allowed by an
+            operator.
     """
 
     protected: Sequence[str] = ()
     cleared: Sequence[str] = ()
 
 
-SECRETS_ONLY = Scan()
+SECRETS_ONLY_SCAN = PushScanOptions()
 
 
-class Failure(Enum):
-    """Why a call to a remote has failed."""
+class RemoteFailureCause(Enum):
+    """Says why a call to a remote has failed."""
 
     AWAY = auto()
     ACCESS = auto()
-    """The token, the account or a rule about branches. Only a person can change that."""
+    """The remote refuses the token or the account, or a rule about branches applies. Only a person can change that."""
     CONTENT = auto()
-    """The commits themselves, as with push protection or a limit on the size of files."""
+    """The remote refuses the commits themselves, for example because of push protection or a limit on file size."""
 
 
-def failure_in(said: str) -> Failure:
-    """What git's message means. A hook that declines in unknown words is taken to mean the content."""
-    declined = _DECLINED.search(said)
-    if declined and _BUSY.search(said):
-        return Failure.AWAY
+def classify_remote_failure(said: str) -> RemoteFailureCause:
+    """Classify git's error message. If a hook declines with an unknown message, assume that it refuses the content."""
+    declined = _REMOTE_REJECTED_PATTERN.search(said)
+    if declined and _REMOTE_BUSY_PATTERN.search(said):
+        return RemoteFailureCause.AWAY
     if declined:
         words = re.sub(r"(?m)^(?:To \S+|error: failed to push.*)$|\S+ -> \S+", "", said)  # names may contain any word
-        return Failure.ACCESS if _NOT_THE_WORK.search(words) else Failure.CONTENT
-    return Failure.ACCESS if _NO_ACCESS.search(re.sub(r"'[^']*'", "", said)) else Failure.AWAY
+        return RemoteFailureCause.ACCESS if _NON_CONTENT_REJECTION_PATTERN.search(words) else RemoteFailureCause.CONTENT
+    return (
+        RemoteFailureCause.ACCESS
+        if _ACCESS_DENIED_PATTERN.search(re.sub(r"'[^']*'", "", said))
+        else RemoteFailureCause.AWAY
+    )
 
 
-def remotes_words(said: str) -> str:
-    """What the remote has said in git's message, for the board; all of the message if it has said nothing."""
-    lines = [one_line(line) for line in clean(said).splitlines()]
+def extract_remote_message(said: str) -> str:
+    """Extract the remote's own lines from git's error message, for the board. Return the whole message if it has
+    none.
+    """
+    lines = [to_one_line(line) for line in sanitize_text(said).splitlines()]
     own = [found[1] for line in lines if (found := re.fullmatch(r"(?:git \S+: )?remote: (.*\w.*)", line))]
     own = [line for line in own if line != "error:"]  # Gitea puts one before and after its message
     own += [found[1] for line in lines if (found := re.search(r"rejected\] .* \((.+)\)$", line))]
     own += [line for line in lines if own and line.startswith("fatal:")]
-    return tail("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
+    return sanitize_tail("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
 
 
 def is_protected_ci_file(path: str, protected: Sequence[str]) -> bool:
-    """Whether a change to this file is withheld."""
-    return matches(_RUN_BY_CI, path) and matches(protected, path)
+    """Return whether this is a protected CI file, so that a change to it is withheld from the remote."""
+    return matches_path_patterns(_CI_EXECUTED_FILE_PATTERNS, path) and matches_path_patterns(protected, path)
 
 
-def reasons_to_withhold(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
-    """The findings in the words of the gate. ``secrets`` are pairs of a place and the rule that has found one there."""
+def format_withholding_reasons(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
+    """Format the reasons to withhold a push in the gate's wording.
+
+    ``secrets`` holds pairs of a location and the rule that found a secret there.
+    """
     rules: dict[str, set[str]] = {}
     for place, rule in secrets:
         rules.setdefault(place, set()).add(rule)
     paths = sorted(set(ci_files))
-    found = [f"it changes protected paths: {named_files(paths)}"] if paths else []
+    found = [f"it changes protected paths: {format_path_list(paths)}"] if paths else []
     for place in sorted(rules):
-        found.append(f"it adds what looks like a secret ({', '.join(sorted(rules[place]))}) to {short_line(place)}")
-    return notes(found)
+        found.append(f"it adds what looks like a secret ({', '.join(sorted(rules[place]))}) to {to_short_line(place)}")
+    return limit_board_notes(found)

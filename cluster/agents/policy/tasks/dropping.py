@@ -1,31 +1,31 @@
-"""What dropping a task means for the tasks that come after it."""
+"""Finds the tasks that are affected when a task they depend on is dropped."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from graphlib import TopologicalSorter
 
-from cluster.agents.policy.tasks.revert import dependents
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.tasks.revert import list_transitive_dependents
+from cluster.agents.policy.text import format_name_list
 from swoosh.state import BoardTask, TaskState
 
-_UNBEGUN = (TaskState.OPEN, TaskState.STUCK)
+_UNSTARTED_STATES = (TaskState.OPEN, TaskState.STUCK)
 
 
-def directly_after(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
-    """The open and stuck tasks that come directly after this one."""
-    return [other for other, task in tasks.items() if name in task.after and task.state in _UNBEGUN]
+def list_direct_dependents(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
+    """List the open and stuck tasks that depend directly on this one."""
+    return [other for other, task in tasks.items() if name in task.after and task.state in _UNSTARTED_STATES]
 
 
-def all_waiting_for(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
-    """The tasks that this one holds up, directly or not. Each comes behind its dependencies."""
+def list_all_waiting_dependents(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
+    """List the tasks that this one holds up, directly or indirectly. Each comes after its dependencies."""
     if name not in tasks or tasks[name].is_finished:
         return []
-    unbegun = {other: task for other, task in tasks.items() if task.state in _UNBEGUN}
-    graph = {other: tasks[other].after for other in dependents({name}, unbegun)}
+    unbegun = {other: task for other, task in tasks.items() if task.state in _UNSTARTED_STATES}
+    graph = {other: tasks[other].after for other in list_transitive_dependents({name}, unbegun)}
     return [other for other in TopologicalSorter(graph).static_order() if other in graph]
 
 
-def drop_warning(dropped: str, waiting: Sequence[str]) -> str:
-    """What to tell a person who has dropped a task for which others were waiting."""
-    return f"The tasks after {dropped} go on without that work: {listed(waiting)}."
+def format_drop_warning(dropped: str, waiting: Sequence[str]) -> str:
+    """Format the warning for a person who has dropped a task for which other tasks were waiting."""
+    return f"The tasks after {dropped} go on without that work: {format_name_list(waiting)}."

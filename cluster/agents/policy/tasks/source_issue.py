@@ -6,12 +6,15 @@ import re
 
 from swoosh.state import BoardTask
 
-ISSUE = re.compile(
+ISSUE_URL_PATTERN = re.compile(
     r"https?://[\w.:-]+/(?P<repository>[\w.-]+(?:/[\w.-]+)+?)(?:/-)?/(?:issues|work_items)/(?P<number>\d+)", re.ASCII
 )
-"""The address of an issue at GitHub, GitLab or Gitea."""
+"""This matches the address of an issue at GitHub, GitLab or Gitea."""
 
 
-def own_issue(task: BoardTask) -> re.Match[str] | None:
-    """The issue that a task's merge closes. An agent can name any source for a task that it adds."""
-    return None if task.added_by else ISSUE.fullmatch(task.source)
+def match_source_issue(task: BoardTask) -> re.Match[str] | None:
+    """Match the address of the issue that a task's merge closes.
+
+    Return None for a task that an agent has added, since an agent can name any source.
+    """
+    return None if task.added_by else ISSUE_URL_PATTERN.fullmatch(task.source)

@@ -1,7 +1,8 @@
-"""The first page of a project: what needs a person, the columns of the board, the agents and the merge queue.
+"""Builds the first page of a project, with the items that need a person, the columns of the board, the agents and the
+merge queue.
 
-Only the cards that are sent are put into words, so a large board costs little more than a small one. A search reads
-every task, in slices.
+Only the cards that are sent are formatted, so a large board costs little more than a small one. A search reads every
+task, in slices.
 """
 
 from __future__ import annotations
@@ -14,24 +15,24 @@ from itertools import islice
 import msgspec
 
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.usage import BudgetUse, Used
-from cluster.agents.policy.views.agents import Agent, agents_of
-from cluster.agents.policy.views.cards import Action, Card, card
-from cluster.agents.policy.views.needs import Need, all_done, needs_of
-from cluster.agents.policy.views.queue import QueueView, queue_view
+from cluster.agents.policy.status.usage import BudgetUse, UsageSummary
+from cluster.agents.policy.views.agents import AgentListRow, build_agent_rows
+from cluster.agents.policy.views.cards import PageActionName, TaskCard, build_task_card
+from cluster.agents.policy.views.needs import Need, build_all_done_notice, collect_needs_in_slices
+from cluster.agents.policy.views.queue import QueueView, build_queue_view
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import Source
-from cluster.agents.policy.views.usage import DaySummary, day_summary, today
-from swoosh.client.task_index import open_in_order
+from cluster.agents.policy.views.source import BoardViewSource
+from cluster.agents.policy.views.usage import DaySummary, build_day_summary, compute_todays_usage
+from swoosh.client.task_index import list_open_tasks_by_rank
 from swoosh.state import AgentPause, BoardTask, TaskState
 
 SHOWN, SHOWN_MAX = 20, 500
-AGENTS_SHOWN = 200
-NEEDS = "needs"
-CHARS_PER_SLICE = 500_000
-_CHARS_PER_TASK = 500
-"""Looking at a task takes about as long as searching so many characters."""
-_TITLES = {
+SHOWN_AGENTS_MAX = 200
+NEEDS_LIMIT_KEY = "needs"
+SEARCH_CHARS_PER_SLICE = 500_000
+_TASK_OVERHEAD_CHARS = 500
+"""Examining a task takes about as long as searching this many characters."""
+_COLUMN_TITLE_BY_STATE = {
     TaskState.OPEN: "Open",
     TaskState.CLAIMED: "In progress",
     TaskState.STUCK: "Needs help",
@@ -43,16 +44,16 @@ _TITLES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Selection:
-    """Which cards to send. Search and filters apply to the columns only.
+class CardSelection:
+    """Says which cards to send. Search and filters apply only to the columns.
 
     Attributes:
-        search: words that must all occur in a task's id, title, text or agents, in upper or lower case.
-        states: only these columns; all if it is empty.
-        agent: only tasks on which this agent works or has run.
-        limit: how many cards of each column, and how many needs.
-        more: other limits, by state or for ``needs``.
-        offset: how many cards of each column to skip.
+        search: All these words must occur in a task's id, title, text or agents, in upper or lower case.
+        states: Only these columns are sent, or all if it is empty.
+        agent: Only tasks on which this agent works or has run are sent.
+        limit: It limits the cards of each column, and the needs.
+        more: It overrides the limit for a state or for ``needs``.
+        offset: This many cards of each column are skipped.
     """
 
     search: str = ""
@@ -63,18 +64,20 @@ class Selection:
     offset: int = 0
 
 
-class Column(msgspec.Struct, frozen=True):
-    """The tasks of one state. ``total`` counts all that match the search and filters."""
+class BoardColumn(msgspec.Struct, frozen=True):
+    """Holds the cards of the tasks in one state. ``total`` counts all tasks that match the search and filters."""
 
     state: TaskState
     title: str
     total: int
-    cards: list[Card]
+    cards: list[TaskCard]
 
 
-class Progress(msgspec.Struct, frozen=True):
-    """How many tasks the whole board has, how many are finished, and how many are in each state. Those that were
-    ``removed`` after the retention period are finished, and in no state."""
+class BoardProgress(msgspec.Struct, frozen=True):
+    """Counts the tasks of the whole board: in total, finished, and in each state.
+
+    Tasks that were ``removed`` after the retention period count as finished, and are in no state.
+    """
 
     total: int
     finished: int
@@ -90,15 +93,15 @@ class PauseBanner(msgspec.Struct, frozen=True):
     sentence: str
 
 
-class BoardView(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to ``GET view/board``.
+class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
+    """Is the response to ``GET view/board``.
 
     Attributes:
-        needs: the first of ``needs_total``.
-        all_done: set if there are tasks, and all are finished.
-        agents: the first of ``agents_total``.
-        today: what was used on this day in UTC.
-        actions: those that apply to the whole project.
+        needs: It holds the first of the ``needs_total`` needs.
+        all_done: It is set if there are tasks and all are finished.
+        agents: It holds the first of the ``agents_total`` agents.
+        today: It is the usage of the current day in UTC.
+        actions: These actions apply to the whole project.
     """
 
     project: str
@@ -106,58 +109,63 @@ class BoardView(msgspec.Struct, frozen=True, kw_only=True):
     needs: list[Need]
     needs_total: int
     all_done: Need | None
-    columns: list[Column]
-    progress: Progress
-    agents: list[Agent]
+    columns: list[BoardColumn]
+    progress: BoardProgress
+    agents: list[AgentListRow]
     agents_total: int
     queue: QueueView
-    today: Used
+    today: UsageSummary
     day_budget: BudgetUse | None
     day_summary: DaySummary
     pause: PauseBanner | None
-    actions: list[Action]
+    actions: list[PageActionName]
 
 
-def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
-    """The board of a project."""
+def build_board_view(source: BoardViewSource, selection: CardSelection) -> Sliced[BoardPageView]:
+    """Build the board page of a project."""
     board, paused = source.board, source.board.rules.paused
     columns = []
-    for state, title in _TITLES.items():
+    for state, title in _COLUMN_TITLE_BY_STATE.items():
         if not selection.states or state in selection.states:
-            names = yield from _matching(board.in_state(state), board.tasks, selection)
+            names = yield from _filter_tasks(board.list_in_states(state), board.tasks, selection)
             end = selection.offset + selection.more.get(state, selection.limit)
-            cards = [card(name, source) for name in _first(names, state, end, source)[selection.offset :]]
-            columns.append(Column(state, title, len(names), cards))
+            cards = [
+                build_task_card(name, source)
+                for name in _pick_first_tasks(names, state, end, source)[selection.offset :]
+            ]
+            columns.append(BoardColumn(state, title, len(names), cards))
             yield
-    needs = yield from needs_of(source)
+    needs = yield from collect_needs_in_slices(source)
     yield
-    agents, agents_total = agents_of(source, AGENTS_SHOWN)
-    used_today, day_budget = today(source)
-    counts: dict[str, int] = {each: board.count_in(each) for each in _TITLES}
-    return BoardView(
+    agents, agents_total = build_agent_rows(source, SHOWN_AGENTS_MAX)
+    used_today, day_budget = compute_todays_usage(source)
+    counts: dict[str, int] = {each: board.count_in_states(each) for each in _COLUMN_TITLE_BY_STATE}
+    return BoardPageView(
         project=source.project,
         now_ms=source.now_ms,
-        needs=needs.first(selection.more.get(NEEDS, selection.limit)),
+        needs=needs.list_most_urgent(selection.more.get(NEEDS_LIMIT_KEY, selection.limit)),
         needs_total=len(needs),
-        all_done=all_done(source),
+        all_done=build_all_done_notice(source),
         columns=columns,
-        progress=Progress(len(board.tasks), board.totals.finished, counts, board.totals.removed),
+        progress=BoardProgress(len(board.tasks), board.totals.finished, counts, board.totals.removed),
         agents=agents,
         agents_total=agents_total,
-        queue=queue_view(source),
+        queue=build_queue_view(source),
         today=used_today,
         day_budget=day_budget,
-        day_summary=day_summary(source),
-        pause=_pause(paused) if paused else None,
-        actions=[Action.ADD, Action.RESUME if paused else Action.PAUSE, Action.BUDGETS],
+        day_summary=build_day_summary(source),
+        pause=_build_pause_banner(paused) if paused else None,
+        actions=[PageActionName.ADD, PageActionName.RESUME if paused else PageActionName.PAUSE, PageActionName.BUDGETS],
     )
 
 
-def _pause(pause: AgentPause) -> PauseBanner:
-    return PauseBanner(pause.since_ms, pause.now, f"{task_wording.capitalized(task_wording.pause_text(pause))}.")
+def _build_pause_banner(pause: AgentPause) -> PauseBanner:
+    return PauseBanner(
+        pause.since_ms, pause.now, f"{task_wording.capitalize_first_letter(task_wording.describe_agent_pause(pause))}."
+    )
 
 
-def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selection) -> Sliced[list[str]]:
+def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: CardSelection) -> Sliced[list[str]]:
     words = list(dict.fromkeys(selection.search.casefold().split()))
     if not words and not selection.agent:
         return names
@@ -168,18 +176,22 @@ def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selec
         text = "\n".join((name, task.title, task.text, *agents)).casefold() if words else ""
         if (not selection.agent or selection.agent in agents) and all(word in text for word in words):
             found.append(name)
-        chars += _CHARS_PER_TASK + len(text) * len(words)
-        if chars >= CHARS_PER_SLICE:
+        chars += _TASK_OVERHEAD_CHARS + len(text) * len(words)
+        if chars >= SEARCH_CHARS_PER_SLICE:
             chars = 0
             yield
     return found
 
 
-def _first(names: list[str], state: TaskState, count: int, source: Source) -> list[str]:
-    """Finished tasks newest first. Open ones come as agents take them, and then those that wait for others."""
+def _pick_first_tasks(names: list[str], state: TaskState, count: int, source: BoardViewSource) -> list[str]:
+    """Return the first ``count`` tasks of a column.
+
+    Finished tasks come newest first. Open ones come in the order in which agents take them, followed by those that wait
+    for others.
+    """
     tasks = source.board.tasks
     if state in (TaskState.MERGED, TaskState.DROPPED):
         return heapq.nlargest(count, reversed(names), key=lambda name: tasks[name].since_ms)
     if state is TaskState.OPEN:
-        return list(islice(filter(set(names).__contains__, open_in_order(tasks)), count))
+        return list(islice(filter(set(names).__contains__, list_open_tasks_by_rank(tasks)), count))
     return names[:count]

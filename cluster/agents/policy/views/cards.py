@@ -1,4 +1,4 @@
-"""How a task appears wherever it is listed, and what a person can do with it."""
+"""Builds the card and link with which a task appears in lists, and lists the actions that a person can take on it."""
 
 from __future__ import annotations
 
@@ -7,39 +7,39 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.plans.goals import PRIORITIES
+from cluster.agents.policy.plans.goals import PRIORITY_NAMES
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.result import reasons_to_read
+from cluster.agents.policy.status.result import list_review_concerns
 from cluster.agents.policy.status.task_status import (
-    After,
-    Asked,
-    Asking,
-    Blocked,
-    Delivered,
+    AgentWorking,
+    AwaitingForgeMerge,
+    BlockedAfterGivingUp,
+    EndedWithQuestion,
+    GoalPlanned,
     InReview,
-    Merged,
-    Planned,
+    MergedStatus,
     PlanProposed,
-    Ready,
-    RedoneAfter,
-    Returned,
-    Stuck,
-    Working,
-    awaited_input,
+    ReadyToClaim,
+    RunningAgentAsks,
+    StuckUntilRetry,
+    TaskReturnReason,
+    WaitingForConflictingTask,
+    WaitingForDependencies,
+    derive_awaiting_input_status,
 )
-from cluster.agents.policy.status.usage import Used, used_by
-from cluster.agents.policy.text import counted, short_line
-from cluster.agents.policy.views.source import Activity, Source
-from cluster.agents.policy.views.wording import why_waiting
-from swoosh.client.check_status import CheckStatus
+from cluster.agents.policy.status.usage import UsageSummary, summarize_task_usage
+from cluster.agents.policy.text import format_count_with_noun, to_short_line
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource
+from cluster.agents.policy.views.wording import explain_wait_for_page
+from swoosh.client.check_status import MergedCheckStatus
 from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
 
-TITLE_CHARS = 200
-_BADGE_CHARS = 36
+TITLE_CHARS_MAX = 200
+_BADGE_CHARS_MAX = 36
 
 
-class Action(StrEnum):
-    """What a person can do. The values are the names in ``POST local/actions/NAME``."""
+class PageActionName(StrEnum):
+    """Names an action that a person can take on the page. The values are the names in ``POST local/actions/NAME``."""
 
     ANSWER = "answer"
     ANSWER_REQUEST = "answer-request"
@@ -59,8 +59,8 @@ class Action(StrEnum):
     RESUME = "resume"
 
 
-class Tone(StrEnum):
-    """The colour in which something is shown."""
+class ColourTone(StrEnum):
+    """Names the colour in which the page shows an element."""
 
     NEUTRAL = "neutral"
     ACTIVE = "active"
@@ -70,14 +70,14 @@ class Tone(StrEnum):
 
 
 class Badge(msgspec.Struct, frozen=True):
-    """A word or two, in a colour."""
+    """Holds a short label and its colour."""
 
     text: str
-    tone: Tone = Tone.NEUTRAL
+    tone: ColourTone = ColourTone.NEUTRAL
 
 
 class TaskLink(msgspec.Struct, frozen=True):
-    """A task that something refers to. ``status`` words its ``state``."""
+    """Refers to a task from another part of the page. ``status`` shows its ``state`` in words."""
 
     id: str
     title: str
@@ -85,159 +85,176 @@ class TaskLink(msgspec.Struct, frozen=True):
     status: Badge
 
 
-class Card(TaskLink, frozen=True, kw_only=True):
-    """A task on the board.
+class TaskCard(TaskLink, frozen=True, kw_only=True):
+    """Describes a task's card on the board.
 
     Attributes:
-        since_ms: when it came into its state.
-        agent: who works on it, or has submitted it.
-        line: why it waits, or what its agent does.
-        badges: what else is worth a look, such as failed tries.
-        used: None if no agent has run on it.
+        since_ms: The task entered its state at this time.
+        agent: This agent works on the task, or has submitted it.
+        line: It says why the task waits, or what its agent does.
+        badges: They show other notable facts, such as failed attempts.
+        used: It is None if no agent has run on the task.
     """
 
     since_ms: int
     agent: str | None
     line: str | None
     badges: list[Badge]
-    used: Used | None
+    used: UsageSummary | None
 
 
-_STATUSES = {
+_BADGE_BY_TASK_STATE = {
     TaskState.OPEN: Badge("Open"),
-    TaskState.CLAIMED: Badge("In progress", Tone.ACTIVE),
-    TaskState.DONE: Badge("In review", Tone.WARNING),
-    TaskState.ACCEPTED: Badge("Accepted", Tone.SUCCESS),
-    TaskState.MERGED: Badge("Merged", Tone.SUCCESS),
-    TaskState.STUCK: Badge("Stuck", Tone.DANGER),
+    TaskState.CLAIMED: Badge("In progress", ColourTone.ACTIVE),
+    TaskState.DONE: Badge("In review", ColourTone.WARNING),
+    TaskState.ACCEPTED: Badge("Accepted", ColourTone.SUCCESS),
+    TaskState.MERGED: Badge("Merged", ColourTone.SUCCESS),
+    TaskState.STUCK: Badge("Stuck", ColourTone.DANGER),
     TaskState.DROPPED: Badge("Dropped"),
 }
 
 
-def link(name: str, source: Source) -> TaskLink:
-    """The id, title and status of a task."""
+def build_task_link(name: str, source: BoardViewSource) -> TaskLink:
+    """Build a link with the id, title and status of a task."""
     task = source.board.tasks[name]
-    return TaskLink(name, short_line(task.title, TITLE_CHARS), task.state, _status(name, source))
+    return TaskLink(name, to_short_line(task.title, TITLE_CHARS_MAX), task.state, _build_status_badge(name, source))
 
 
-def card(name: str, source: Source) -> Card:
-    """The card of a task."""
+def build_task_card(name: str, source: BoardViewSource) -> TaskCard:
+    """Build the card of a task."""
     task = source.board.tasks[name]
-    return Card(
-        *msgspec.structs.astuple(link(name, source)),
+    return TaskCard(
+        *msgspec.structs.astuple(build_task_link(name, source)),
         since_ms=task.since_ms,
-        agent=short_line(task.agent) or None,
-        line=_line(name, source),
-        badges=list(_badges(name, source)),
-        used=used_by(task) if task.claims else None,
+        agent=to_short_line(task.agent) or None,
+        line=_format_card_line(name, source),
+        badges=list(_build_extra_badges(name, source)),
+        used=summarize_task_usage(task) if task.claims else None,
     )
 
 
-def _status(name: str, source: Source) -> Badge:
-    match source.status(name):
-        case Asking(request) if request.kind == RequestKind.PERMISSION:
-            return Badge("Needs permission", Tone.WARNING)
-        case Asking() | Asked():
-            return Badge("Question", Tone.WARNING)
-        case Stuck(code):
+def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
+    match source.get_task_status(name):
+        case RunningAgentAsks(request) if request.kind == RequestKind.PERMISSION:
+            return Badge("Needs permission", ColourTone.WARNING)
+        case RunningAgentAsks() | EndedWithQuestion():
+            return Badge("Question", ColourTone.WARNING)
+        case StuckUntilRetry(code):
             by_person = code in (WaitCause.STOPPED, WaitCause.DECLINED)
-            return Badge(task_wording.stuck_text(code).capitalize(), Tone.WARNING if by_person else Tone.DANGER)
+            return Badge(
+                task_wording.get_stuck_label(code).capitalize(), ColourTone.WARNING if by_person else ColourTone.DANGER
+            )
         case PlanProposed():
-            return Badge("Plan to review", Tone.WARNING)
-        case Planned():
-            return Badge("Planned", Tone.SUCCESS)
-        case Delivered():
-            return Badge("Pull request", Tone.SUCCESS)
-        case Working(is_planning=True):
-            return Badge("Planning", Tone.ACTIVE)
-        case After(after) | Blocked(after=after) if after:
+            return Badge("Plan to review", ColourTone.WARNING)
+        case GoalPlanned():
+            return Badge("Planned", ColourTone.SUCCESS)
+        case AwaitingForgeMerge():
+            return Badge("Pull request", ColourTone.SUCCESS)
+        case AgentWorking(is_planning=True):
+            return Badge("Planning", ColourTone.ACTIVE)
+        case WaitingForDependencies(after) | BlockedAfterGivingUp(after=after) if after:
             return Badge("Waiting")
-        case Merged(is_reverted=True):
+        case MergedStatus(is_reverted=True):
             return Badge("Reverted")
         case _:
-            return _STATUSES[TaskState(source.board.tasks[name].state)]
+            return _BADGE_BY_TASK_STATE[TaskState(source.board.tasks[name].state)]
 
 
-def _line(name: str, source: Source) -> str | None:
+def _format_card_line(name: str, source: BoardViewSource) -> str | None:
     task = source.board.tasks[name]
-    if isinstance(found := source.status(name), Planned):
+    if isinstance(found := source.get_task_status(name), GoalPlanned):
         added = [source.board.tasks[each] for each in found.added]
-        return f"{sum(each.is_finished for each in added)} of {counted(len(added), 'task')} finished"
-    if why := why_waiting(found, source):
+        return f"{sum(each.is_finished for each in added)} of {format_count_with_noun(len(added), 'task')} finished"
+    if why := explain_wait_for_page(found, source):
         return why
     for agent in source.agents:
-        if agent.task == name and (agent.activity, task.state) == (Activity.REVIEWING, TaskState.DONE):
-            return short_line(f"{agent.name} reviews it")
-        if agent.task == name and (agent.activity, task.state) == (Activity.WORKING, TaskState.CLAIMED):
-            return short_line(agent.detail or task.note) or None
-    return short_line(task.note) or None if task.state != TaskState.MERGED else None
+        if agent.task == name and (agent.activity, task.state) == (AgentActivity.REVIEWING, TaskState.DONE):
+            return to_short_line(f"{agent.name} reviews it")
+        if agent.task == name and (agent.activity, task.state) == (AgentActivity.WORKING, TaskState.CLAIMED):
+            return to_short_line(agent.detail or task.note) or None
+    return to_short_line(task.note) or None if task.state != TaskState.MERGED else None
 
 
-def _badges(name: str, source: Source) -> Iterator[Badge]:
-    task, rules, found = source.board.tasks[name], source.board.rules, source.status(name)
-    if isinstance(found, Merged) and found.is_altered:
-        yield Badge("Altered at the forge", Tone.WARNING)
-    elif isinstance(found, Merged) and found.check is not CheckStatus.CHECKED:
-        is_doubtful = rules.check and found.check is not CheckStatus.AT_FORGE
-        yield Badge(found.check.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
-    if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED) and (reasons := reasons_to_read(task)):
-        yield Badge(counted(len(reasons), "finding"), Tone.DANGER if reasons[0].serious else Tone.NEUTRAL)
+def _build_extra_badges(name: str, source: BoardViewSource) -> Iterator[Badge]:
+    task, rules, found = source.board.tasks[name], source.board.rules, source.get_task_status(name)
+    if isinstance(found, MergedStatus) and found.is_altered:
+        yield Badge("Altered at the forge", ColourTone.WARNING)
+    elif isinstance(found, MergedStatus) and found.check is not MergedCheckStatus.CHECKED:
+        is_doubtful = rules.check and found.check is not MergedCheckStatus.AT_FORGE
+        yield Badge(found.check.capitalize(), ColourTone.WARNING if is_doubtful else ColourTone.NEUTRAL)
+    if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED) and (reasons := list_review_concerns(task)):
+        yield Badge(
+            format_count_with_noun(len(reasons), "finding"),
+            ColourTone.DANGER if reasons[0].serious else ColourTone.NEUTRAL,
+        )
     if task.goal:
-        yield Badge("Goal", Tone.ACTIVE)
+        yield Badge("Goal", ColourTone.ACTIVE)
     if task.added_by:
-        yield Badge(short_line(f"Added by {source.name_of(task.added_by)}", _BADGE_CHARS))
+        yield Badge(to_short_line(f"Added by {source.get_principal_name(task.added_by)}", _BADGE_CHARS_MAX))
     if task.is_finished or isinstance(found, PlanProposed):
         return
-    if priority := priority_badge(task.effective_priority):
+    if priority := build_priority_badge(task.effective_priority):
         yield priority
     if task.awaited_push:
-        yield Badge("Not pushed", Tone.WARNING)
+        yield Badge("Not pushed", ColourTone.WARNING)
     match found:
         case InReview(holds) if holds:
-            yield Badge("Held", Tone.WARNING)
-        case Ready(Returned(outcome=AttemptOutcome.CONFLICT)) | RedoneAfter():
-            yield Badge("Conflict", Tone.WARNING)
-        case Blocked():
-            yield Badge("Blocked", Tone.WARNING)
+            yield Badge("Held", ColourTone.WARNING)
+        case ReadyToClaim(TaskReturnReason(outcome=AttemptOutcome.CONFLICT)) | WaitingForConflictingTask():
+            yield Badge("Conflict", ColourTone.WARNING)
+        case BlockedAfterGivingUp():
+            yield Badge("Blocked", ColourTone.WARNING)
         case _:
             pass
     if isinstance(found, InReview) and rules.approvals > 1:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
     if task.failures:
-        yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", Tone.WARNING)
-    if unread := task_wording.unread_messages(task):
+        yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", ColourTone.WARNING)
+    if unread := task_wording.describe_unread_messages(task):
         yield Badge(unread)
-    yield from (Badge(short_line(label)) for label in task.labels or ())
+    yield from (Badge(to_short_line(label)) for label in task.labels or ())
     if task.outside:
         yield Badge("Outside text")
 
 
-def priority_badge(priority: int) -> Badge | None:
-    """None for the normal priority."""
-    if priority == PRIORITY_NORMAL or not 0 <= priority < len(PRIORITIES):
+def build_priority_badge(priority: int) -> Badge | None:
+    """Build the badge for a priority. Return None for the normal priority."""
+    if priority == PRIORITY_NORMAL or not 0 <= priority < len(PRIORITY_NAMES):
         return None
-    tone = Tone.WARNING if priority < PRIORITY_NORMAL else Tone.NEUTRAL
-    return Badge(f"{PRIORITIES[priority].capitalize()} priority", tone)
+    tone = ColourTone.WARNING if priority < PRIORITY_NORMAL else ColourTone.NEUTRAL
+    return Badge(f"{PRIORITY_NAMES[priority].capitalize()} priority", tone)
 
 
-def actions_for(task: BoardTask) -> list[Action]:
-    """The actions that the statechart accepts for a task in its state, the most likely one first."""
+def list_task_actions(task: BoardTask) -> list[PageActionName]:
+    """List the actions that the statechart accepts for a task in its state, the most likely one first."""
     match task.state:
         case _ if task.removed:
             return []
         case TaskState.OPEN:
-            return [Action.EDIT, Action.MESSAGE, Action.STOP, Action.DROP]
+            return [PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]
         case TaskState.CLAIMED:
-            answer = [Action.ANSWER_REQUEST] if isinstance(awaited_input(task), Asking) else []
-            return [*answer, Action.MESSAGE, Action.STOP, Action.DROP]
+            answer = (
+                [PageActionName.ANSWER_REQUEST]
+                if isinstance(derive_awaiting_input_status(task), RunningAgentAsks)
+                else []
+            )
+            return [*answer, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]
         case TaskState.STUCK:
-            answer = [Action.ANSWER] if isinstance(awaited_input(task), Asked) else []
-            return [*answer, Action.RETRY, Action.EDIT, Action.MESSAGE, Action.DROP]
+            answer = (
+                [PageActionName.ANSWER] if isinstance(derive_awaiting_input_status(task), EndedWithQuestion) else []
+            )
+            return [*answer, PageActionName.RETRY, PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.DROP]
         case TaskState.DONE:
-            return [*[Action.ALLOW_PUSH] * task.is_withheld, Action.APPROVE, Action.REJECT, Action.RETRY, Action.DROP]
+            return [
+                *[PageActionName.ALLOW_PUSH] * task.is_withheld,
+                PageActionName.APPROVE,
+                PageActionName.REJECT,
+                PageActionName.RETRY,
+                PageActionName.DROP,
+            ]
         case TaskState.ACCEPTED:
-            return [Action.RETRY, Action.DROP]
+            return [PageActionName.RETRY, PageActionName.DROP]
         case TaskState.MERGED:
-            return [Action.RETRY, Action.FOLLOW_UP, Action.REVERT]
+            return [PageActionName.RETRY, PageActionName.FOLLOW_UP, PageActionName.REVERT]
         case _:
-            return [Action.RETRY]
+            return [PageActionName.RETRY]

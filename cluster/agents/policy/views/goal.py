@@ -1,4 +1,4 @@
-"""A goal on its page: the proposal as a list and as a graph, or the tasks that it has added."""
+"""Builds the view of a goal, with its proposal as a list and as a graph, or with the tasks that it has added."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from graphlib import CycleError
 import msgspec
 
 from cluster.agents.policy.plans import proposals
-from cluster.agents.policy.views.cards import Badge, TaskLink, link, priority_badge
-from cluster.agents.policy.views.graph import Edge, places_of
-from cluster.agents.policy.views.highlight import visible
-from cluster.agents.policy.views.markdown import Node, markdown_tree
+from cluster.agents.policy.views.cards import Badge, TaskLink, build_priority_badge, build_task_link
+from cluster.agents.policy.views.graph import DependencyEdge, compute_graph_positions
+from cluster.agents.policy.views.highlight import replace_hidden_characters
+from cluster.agents.policy.views.markdown import MarkdownNode, parse_markdown_tree
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import Source
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.views.source import BoardViewSource
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, TaskState
 
 
-class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A ``ProposedTask`` as the page spells it."""
+class ProposedTaskDraft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds a ``ProposedTask`` in the form that the page uses."""
 
     id: str
     title: str
@@ -31,21 +31,24 @@ class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     acceptance: str = ""
 
     @property
-    def proposed(self) -> ProposedTask:
-        """The task for the board."""
-        return proposals.tidied(ProposedTask(**msgspec.structs.asdict(self)))
+    def proposed_task(self) -> ProposedTask:
+        """This is the normalized ``ProposedTask`` for the board."""
+        return proposals.normalize_proposed_task(ProposedTask(**msgspec.structs.asdict(self)))
 
 
-class ProposalItem(msgspec.Struct, frozen=True):
-    """A proposed task. ``body`` is the Markdown tree of its text, and ``badges`` show its priority and labels."""
+class ProposalViewItem(msgspec.Struct, frozen=True):
+    """Describes a proposed task for the page.
 
-    task: Draft
-    body: list[Node | str]
+    ``body`` is the Markdown tree of its text, and ``badges`` show its priority and labels.
+    """
+
+    task: ProposedTaskDraft
+    body: list[MarkdownNode | str]
     badges: list[Badge]
 
 
-class Place(msgspec.Struct, frozen=True):
-    """Where a proposed task is drawn; see ``GraphNode``."""
+class ProposalGraphNode(msgspec.Struct, frozen=True):
+    """Says where a proposed task is drawn in the graph; see ``GraphNode``."""
 
     id: str
     title: str
@@ -54,64 +57,78 @@ class Place(msgspec.Struct, frozen=True):
 
 
 class ProposalGraph(msgspec.Struct, frozen=True):
-    """The dependencies among the proposed tasks; see ``GraphView``."""
+    """Holds the dependency graph of the proposed tasks; see ``GraphView``."""
 
-    nodes: list[Place]
-    edges: list[Edge]
+    nodes: list[ProposalGraphNode]
+    edges: list[DependencyEdge]
     layers: int
     rows: int
 
 
 class ProposalView(msgspec.Struct, frozen=True):
-    """A proposal, or a person's edit of one. It has no ``graph`` if tasks wait for each other.
+    """Describes a proposal, or a person's edit of one, for the page.
+
+    It has no ``graph`` if the dependencies form a cycle.
 
     ``faults`` say why it cannot be accepted.
     """
 
-    items: list[ProposalItem]
+    items: list[ProposalViewItem]
     graph: ProposalGraph | None
     faults: list[str]
 
 
 class GoalView(msgspec.Struct, frozen=True):
-    """``proposal`` is the latest one, until it is accepted. ``added`` are the tasks that have come of the goal."""
+    """Describes a goal for the page.
+
+    ``proposal`` is the latest one, until it is accepted. ``added`` lists the tasks that the goal has produced.
+    """
 
     auto_accept: bool
     proposal: ProposalView | None
     added: list[TaskLink]
 
 
-def goal_view(name: str, task: BoardTask, source: Source) -> Sliced[GoalView | None]:
-    """None if the task is no goal."""
+def build_goal_view(name: str, task: BoardTask, source: BoardViewSource) -> Sliced[GoalView | None]:
+    """Build the view of a goal. Return None if the task is not a goal."""
     if not task.goal:
         return None
     proposal = None
     if task.goal.proposal:
-        proposal = yield from proposal_view(task.goal.proposal, source.board if task.state == TaskState.DONE else None)
-    added = [link(other, source) for other, each in source.board.tasks.items() if each.part_of == name]
+        proposal = yield from build_proposal_view(
+            task.goal.proposal, source.board if task.state == TaskState.DONE else None
+        )
+    added = [build_task_link(other, source) for other, each in source.board.tasks.items() if each.part_of == name]
     return GoalView(task.goal.auto_accept, proposal, added)
 
 
-def proposal_view(tasks: Sequence[ProposedTask], board: Seen | None) -> Sliced[ProposalView]:
-    """The view of these tasks. Their faults are looked for only if they may be added to a ``board``."""
+def build_proposal_view(tasks: Sequence[ProposedTask], board: BoardSnapshot | None) -> Sliced[ProposalView]:
+    """Build the view of these proposed tasks. Validate them only if they may be added to a ``board``."""
     items = []
     for task in tasks:
-        labels, files = tuple(map(visible, task.labels)), tuple(map(visible, task.files))
-        title, text, command = map(visible, (task.title, task.text, task.acceptance or ""))
-        draft = Draft(task.id, title, text, task.after, task.priority, labels, files, command)
-        badges = [*filter(None, [priority_badge(task.priority)]), *map(Badge, labels)]
-        items.append(ProposalItem(draft, (yield from markdown_tree(task.text)), badges))
-    return ProposalView(items, _graph([each.task for each in items]), proposals.faults(tasks, board) if board else [])
+        labels, files = (
+            tuple(map(replace_hidden_characters, task.labels)),
+            tuple(map(replace_hidden_characters, task.files)),
+        )
+        title, text, command = map(replace_hidden_characters, (task.title, task.text, task.acceptance or ""))
+        draft = ProposedTaskDraft(task.id, title, text, task.after, task.priority, labels, files, command)
+        badges = [*filter(None, [build_priority_badge(task.priority)]), *map(Badge, labels)]
+        items.append(ProposalViewItem(draft, (yield from parse_markdown_tree(task.text)), badges))
+    return ProposalView(
+        items,
+        _build_proposal_graph([each.task for each in items]),
+        proposals.find_proposal_errors(tasks, board) if board else [],
+    )
 
 
-def _graph(tasks: Sequence[Draft]) -> ProposalGraph | None:
+def _build_proposal_graph(tasks: Sequence[ProposedTaskDraft]) -> ProposalGraph | None:
     titles = {task.id: task.title for task in tasks}
     after = {task.id: [each for each in task.after if each in titles] for task in tasks}
     try:
-        places = places_of(after, {name: BoardTask(name, number) for number, name in enumerate(titles)})
+        places = compute_graph_positions(after, {name: BoardTask(name, number) for number, name in enumerate(titles)})
     except CycleError:
         return None
-    nodes = [Place(name, titles[name], layer, row) for name, (layer, row) in places.items()]
-    edges = [Edge(first, name, met=False) for name, firsts in after.items() for first in firsts]
+    nodes = [ProposalGraphNode(name, titles[name], layer, row) for name, (layer, row) in places.items()]
+    edges = [DependencyEdge(first, name, met=False) for name, firsts in after.items() for first in firsts]
     size = (max((place[axis] + 1 for place in places.values()), default=0) for axis in (0, 1))
     return ProposalGraph(nodes, edges, *size)

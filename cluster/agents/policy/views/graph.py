@@ -1,7 +1,7 @@
-"""The dependencies of tasks as a layered graph. Each task lies in a later layer than the tasks that it comes after.
+"""Lays out the dependencies of tasks as a layered graph. Each task lies in a later layer than its dependencies.
 
-A picture of thousands of tasks shows nothing, so a large graph is cut. It begins with the tasks that are under way or
-can begin, follows what waits for them, and adds finished tasks while there is room.
+A picture of thousands of tasks shows nothing, so a large graph is truncated. It begins with the tasks that are under
+way or can begin, follows their dependents, and adds finished tasks while there is room.
 """
 
 from __future__ import annotations
@@ -13,20 +13,22 @@ from itertools import chain
 
 import msgspec
 
-from cluster.agents.policy.text import counted
-from cluster.agents.policy.views.cards import TaskLink, link
+from cluster.agents.policy.text import format_count_with_noun
+from cluster.agents.policy.views.cards import TaskLink, build_task_link
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
-from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.views.source import BoardViewSource
 from swoosh.state import BoardTask
 
-NODES_MAX = 150
-LAYERS_MAX = 30
-"""How many tasks of one chain are shown in each direction from where the work is."""
-_STARTS_FIRST = NODES_MAX // 5
+GRAPH_NODES_MAX = 150
+GRAPH_DISTANCE_MAX = 30
+"""This many tasks of one chain are shown in each direction from the current work."""
+_PRIORITY_START_NODES = GRAPH_NODES_MAX // 5
 
 
 class GraphNode(TaskLink, frozen=True, kw_only=True):
-    """A task at its place: ``layer`` counts from the left and ``row`` from the top. No two tasks share a place.
+    """Places a task in the graph: ``layer`` counts from the left and ``row`` from the top.
+
+    No two tasks share a position.
 
     ``hidden`` counts its dependencies and dependents that are left out.
     """
@@ -36,7 +38,7 @@ class GraphNode(TaskLink, frozen=True, kw_only=True):
     hidden: int
 
 
-class Edge(msgspec.Struct, frozen=True):
+class DependencyEdge(msgspec.Struct, frozen=True):
     """The task ``to`` comes after the task ``source``. ``met`` says that ``source`` is finished."""
 
     source: str = msgspec.field(name="from")
@@ -45,18 +47,18 @@ class Edge(msgspec.Struct, frozen=True):
 
 
 class GraphView(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to ``GET view/graph``.
+    """Is the response to ``GET view/graph``.
 
     Attributes:
-        layers: the width of the grid. ``rows`` is its height.
-        left_out: how many tasks with dependencies or dependents are not shown.
-        independent: how many tasks have neither. They are never shown.
-        note: says in words what is not shown.
+        layers: It is the width of the grid, and ``rows`` is its height.
+        left_out: It counts the tasks with dependencies or dependents that are not shown.
+        independent: It counts the tasks that have neither. They are never shown.
+        note: It says in words which tasks are not shown.
     """
 
     project: str
     nodes: list[GraphNode]
-    edges: list[Edge]
+    edges: list[DependencyEdge]
     layers: int
     rows: int
     left_out: int
@@ -64,8 +66,10 @@ class GraphView(msgspec.Struct, frozen=True, kw_only=True):
     note: str | None
 
 
-def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
-    """The graph of a project. If it is cut, the task ``focus`` and its neighbours are shown first."""
+def build_graph_view(source: BoardViewSource, focus: str | None = None) -> Sliced[GraphView]:
+    """Build the dependency graph of a project. If it must be truncated, prefer the task ``focus`` and its
+    neighbours.
+    """
     tasks = source.board.tasks
     dependents: dict[str, list[str]] = {}
     for number, (name, task) in enumerate(tasks.items(), 1):
@@ -74,53 +78,64 @@ def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
         if number % TASKS_PER_SLICE == 0:
             yield
     connected = [name for name, task in tasks.items() if (task.after or name in dependents) and not task.removed]
-    shown = connected if len(connected) <= NODES_MAX else _chosen(source, connected, dependents, focus)
+    shown = (
+        connected if len(connected) <= GRAPH_NODES_MAX else _choose_shown_tasks(source, connected, dependents, focus)
+    )
     yield
     after = {name: [each for each in tasks[name].after if each in shown] for name in shown}
-    places = places_of(after, tasks)
+    places = compute_graph_positions(after, tasks)
     yield
     nodes = []
     for name, (layer, row) in places.items():
         hidden = sum(each not in after for each in chain(tasks[name].after, dependents.get(name, ())))
-        nodes.append(GraphNode(*msgspec.structs.astuple(link(name, source)), layer=layer, row=row, hidden=hidden))
+        nodes.append(
+            GraphNode(*msgspec.structs.astuple(build_task_link(name, source)), layer=layer, row=row, hidden=hidden)
+        )
     left_out, independent = len(connected) - len(shown), len(tasks) - source.board.totals.removed - len(connected)
     return GraphView(
         project=source.project,
         nodes=nodes,
-        edges=[Edge(first, name, tasks[first].is_finished) for name in places for first in after[name]],
+        edges=[DependencyEdge(first, name, tasks[first].is_finished) for name in places for first in after[name]],
         layers=max((node.layer + 1 for node in nodes), default=0),
         rows=max((node.row + 1 for node in nodes), default=0),
         left_out=left_out,
         independent=independent,
-        note=_note(left_out, independent),
+        note=_describe_hidden_tasks(left_out, independent),
     )
 
 
-def _note(left_out: int, independent: int) -> str | None:
-    parts = [f"{counted(left_out, 'task')} further from the present work"] if left_out else []
-    parts += [f"{counted(independent, 'task')} without dependencies"] if independent else []
+def _describe_hidden_tasks(left_out: int, independent: int) -> str | None:
+    parts = [f"{format_count_with_noun(left_out, 'task')} further from the present work"] if left_out else []
+    parts += [f"{format_count_with_noun(independent, 'task')} without dependencies"] if independent else []
     return f"Not shown: {', and '.join(parts)}." if parts else None
 
 
 # --- which tasks are shown --------------------------------------------------------------------------------------------
 
 
-def _chosen(
-    source: Source, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
+def _choose_shown_tasks(
+    source: BoardViewSource, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
 ) -> list[str]:
-    """The tasks nearest to the focus and to the present work; without either, those nearest to the newest tasks."""
+    """Choose the tasks nearest to the focus and to the current work.
+
+    Without either, choose those nearest to the newest tasks.
+    """
     board, tasks, is_connected = source.board, source.board.tasks, set(connected)
     present = [name for name in (focus, *board.active, *board.ready) if name and name in is_connected]
-    starts = [(name, 0) for name in (present or connected[::-1])[:NODES_MAX]]
+    starts = [(name, 0) for name in (present or connected[::-1])[:GRAPH_NODES_MAX]]
     # Taken in this order: the first starting points and what is near them, finished tasks, more starting points.
-    near, finished, later = deque(starts[:_STARTS_FIRST]), deque[tuple[str, int]](), deque(starts[_STARTS_FIRST:])
+    near, finished, later = (
+        deque(starts[:_PRIORITY_START_NODES]),
+        deque[tuple[str, int]](),
+        deque(starts[_PRIORITY_START_NODES:]),
+    )
     chosen: dict[str, None] = {}
-    while len(chosen) < NODES_MAX and (waiting := near or finished or later):
+    while len(chosen) < GRAPH_NODES_MAX and (waiting := near or finished or later):
         name, distance = waiting.popleft()
-        if name in chosen or distance >= LAYERS_MAX or tasks[name].removed:
+        if name in chosen or distance >= GRAPH_DISTANCE_MAX or tasks[name].removed:
             continue
         chosen[name] = None
-        for other in chain(tasks[name].after, dependents.get(name, [])[:NODES_MAX]):
+        for other in chain(tasks[name].after, dependents.get(name, [])[:GRAPH_NODES_MAX]):
             (finished if distance and tasks[other].is_finished else near).append((other, distance + 1))
     return list(chosen)
 
@@ -128,8 +143,10 @@ def _chosen(
 # --- where they are drawn ---------------------------------------------------------------------------------------------
 
 
-def places_of(after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]) -> dict[str, tuple[int, int]]:
-    """The layer and row of each task. Groups that no edge connects lie below each other, unfinished ones first."""
+def compute_graph_positions(
+    after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]
+) -> dict[str, tuple[int, int]]:
+    """Compute the layer and row of each task. Unconnected groups are stacked vertically, with unfinished ones first."""
     layers: dict[str, int] = {}
     for name in TopologicalSorter(after).static_order():
         layers[name] = max((layers[first] + 1 for first in after[name]), default=0)
@@ -139,18 +156,21 @@ def places_of(after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]) ->
             following[first].append(name)
     for name in sorted(layers, key=layers.__getitem__, reverse=True):  # short edges cross fewer others
         layers[name] = min((layers[each] - 1 for each in following[name]), default=layers[name])
-    groups = _groups(sorted(after, key=lambda name: tasks[name].number), after, following)
+    groups = _find_connected_components(sorted(after, key=lambda name: tasks[name].number), after, following)
     places: dict[str, tuple[int, int]] = {}
     top = 0
     for group in sorted(groups, key=lambda group: all(tasks[name].is_finished for name in group)):
-        rows = _rows(group, layers, after)
+        rows = _assign_rows(group, layers, after)
         places |= {name: (layers[name], top + row) for name, row in rows.items()}
         top += max(rows.values()) + 1
     return places
 
 
-def _groups(names: Iterable[str], *neighbours: Mapping[str, list[str]]) -> list[list[str]]:
-    """The connected parts of the graph. Within each, tasks with a common neighbour are close to each other."""
+def _find_connected_components(names: Iterable[str], *neighbours: Mapping[str, list[str]]) -> list[list[str]]:
+    """Return the connected components of the graph.
+
+    Within each, tasks with a common neighbour are listed close to each other.
+    """
     groups, seen = [], set()
     for start in names:
         group, waiting = [], [start]
@@ -163,8 +183,8 @@ def _groups(names: Iterable[str], *neighbours: Mapping[str, list[str]]) -> list[
     return groups
 
 
-def _rows(group: Sequence[str], layers: Mapping[str, int], after: Mapping[str, list[str]]) -> dict[str, int]:
-    """Layer by layer, each task gets the free row that is next to the mean row of the tasks that it comes after."""
+def _assign_rows(group: Sequence[str], layers: Mapping[str, int], after: Mapping[str, list[str]]) -> dict[str, int]:
+    """Assign rows layer by layer. Each task gets the free row that is nearest to the mean row of its dependencies."""
     by_layer: defaultdict[int, list[str]] = defaultdict(list)
     for name in group:
         by_layer[layers[name]].append(name)

@@ -1,10 +1,11 @@
-"""The one list of what needs a person, most urgent first.
+"""Builds the single list of needs, the things that wait for a person, with the most urgent first.
 
 The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and know
-no particular kind. To add one, write a function in ``_PROJECT_NEEDS``; or, for a status of a task, a ``Kind`` in
-``_BY_URGENCY`` and its case in ``_kind``. What only a driver knows is a notice; see notices.py.
+no particular kind. To add one, write a function in ``_PROJECT_NEED_FINDERS``; or, for a status of a task, a
+``NeedKind`` in ``_TASK_NEEDS_BY_URGENCY`` and its case in ``_classify_task_need``. A problem that only a driver knows
+is a notice; see notices.py.
 
-Each need has a ``key`` that identifies this one event. It is made from the board, so it is the same at each read and
+Each need has a ``key`` that identifies this one event. It is derived from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
 """
 
@@ -19,38 +20,44 @@ import msgspec
 
 from cluster.agents.policy import notices
 from cluster.agents.policy.merging import problems
-from cluster.agents.policy.merging.target import TARGET
-from cluster.agents.policy.notices import GRACE_MS
-from cluster.agents.policy.plans.goals import plan_command, planned_goals
-from cluster.agents.policy.scheduling.outages import lasting_outage
-from cluster.agents.policy.scheduling.routing import start_command
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS
+from cluster.agents.policy.plans.goals import find_planned_goals, format_plan_command
+from cluster.agents.policy.scheduling.outages import detect_lasting_outage
+from cluster.agents.policy.scheduling.routing import format_start_worker_command
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
-    Asked,
-    Asking,
-    Delayed,
-    Delivered,
+    AwaitingForgeMerge,
+    EndedWithQuestion,
     InReview,
+    MergeDelayed,
     OutOfTries,
     PlanProposed,
-    Queued,
-    Stuck,
-    status_of,
+    QueuedForMerge,
+    RunningAgentAsks,
+    StuckUntilRetry,
+    derive_task_status,
 )
-from cluster.agents.policy.submissions.unpushed import UNPUSHED, is_due
-from cluster.agents.policy.tasks.unmerged_dependencies import recorded_dependencies
-from cluster.agents.policy.text import SHORT, counted, listed, one_line, short_line
+from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, is_push_due
+from cluster.agents.policy.tasks.unmerged_dependencies import get_recorded_dependencies
+from cluster.agents.policy.text import (
+    SHORT_COMMIT_DIGITS,
+    format_count_with_noun,
+    format_name_list,
+    to_one_line,
+    to_short_line,
+)
 from cluster.agents.policy.views import wording
-from cluster.agents.policy.views.cards import TITLE_CHARS, Action, Tone
-from cluster.agents.policy.views.highlight import visible
-from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, at_once
-from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from cluster.agents.policy.views.cards import TITLE_CHARS_MAX, ColourTone, PageActionName
+from cluster.agents.policy.views.highlight import replace_hidden_characters
+from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, run_without_pauses
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh import budgets
-from swoosh.client.task_index import Group, index_of
-from swoosh.hashing import digest_hex
+from swoosh.client.task_index import TaskGroup, get_task_index
+from swoosh.hashing import compute_hex_digest
 from swoosh.state import (
+    AgentInputRequest,
     AgentPool,
-    AgentRequest,
     AttemptCause,
     AttemptRole,
     BoardTask,
@@ -61,86 +68,94 @@ from swoosh.state import (
     WaitCause,
 )
 
-SENTENCE_CHARS = 400
-NOTICE_HEADINGS = notices.HEADINGS | problems.HEADINGS
-_NAMED_MAX = 5
-_CHECKED_AGAIN = "This stays listed until the next `swoosh up` checks it again."
-_ALL_TASKS = "all tasks"
+NEED_SENTENCE_CHARS_MAX = 400
+NOTICE_HEADINGS = notices.HEADINGS_BY_NOTICE_KIND | problems.HEADINGS_BY_PROBLEM
+_LISTED_NAMES_MAX = 5
+_RECHECK_AT_NEXT_START_TEXT = "This stays listed until the next `swoosh up` checks it again."
+_ALL_TASKS_SUBJECT = "all tasks"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Kind:
-    """A kind of need. ``code`` is for programs, ``label`` for people, and the most likely action comes first."""
+class NeedKind:
+    """Describes a kind of need.
+
+    ``code`` is for programs, ``label`` is for people, and ``actions`` begins with the most likely one.
+    """
 
     code: str
     label: str
     icon: str = "alert"
-    tone: Tone = Tone.WARNING
-    actions: tuple[Action, ...] = ()
+    tone: ColourTone = ColourTone.WARNING
+    actions: tuple[PageActionName, ...] = ()
 
 
-class Offer(msgspec.Struct, frozen=True):
-    """An answer that a running agent offers. ``allows`` says that it grants a permission."""
+class RequestChoiceView(msgspec.Struct, frozen=True):
+    """Describes an answer that a running agent offers. ``allows`` says that it grants a permission."""
 
     id: str
     label: str
     allows: bool
 
 
-class Request(msgspec.Struct, frozen=True):
-    """What a running agent waits for. An answer names ``attempt`` and ``number``; without ``choices``, it is text."""
+class AgentRequestView(msgspec.Struct, frozen=True):
+    """Describes the request for which a running agent awaits an answer.
+
+    The answer must name ``attempt`` and ``number``; without ``choices``, it is free text.
+    """
 
     attempt: int
     number: int
     kind: str
     text: str
     detail: str
-    choices: list[Offer]
+    choices: list[RequestChoiceView]
     asked_ms: int
 
 
 class Need(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that waits for a person.
+    """Describes one thing that waits for a person.
 
     Attributes:
-        kind: the code of its ``Kind``, which also gives ``label``, ``icon``, ``tone`` and ``actions``.
-        title: that of the task, or else what is wrong.
-        sentence: what has happened, in one line.
-        detail: the whole question, or the end of a check's output. It may have several lines.
-        command: one command for a terminal, ready to be copied.
-        tasks: those that it is about. ``task`` is the first of them.
-        subject: what it is about, such as some agents. None if the status of each of its tasks says all.
-        is_transient: it may still end by itself, so it needs nobody yet.
+        kind: It is the code of its ``NeedKind``, which also gives ``label``, ``icon``, ``tone`` and ``actions``.
+        title: It is the task's title, or else says what is wrong.
+        sentence: It says in one line what has happened.
+        detail: It holds the whole question, or the end of a check's output. It may have several lines.
+        command: It is one command for a terminal, ready to be copied.
+        tasks: These are the affected tasks. ``task`` is the first of them.
+        subject: It names what is affected, such as some agents. It is None if the status of each task says everything.
+        is_transient: The problem may still end by itself, so it needs nobody yet.
     """
 
     key: str
     kind: str
     label: str
     icon: str
-    tone: Tone
+    tone: ColourTone
     title: str
     sentence: str
     task: str | None = None
     since_ms: int | None = None
     detail: str | None = None
-    request: Request | None = None
-    actions: tuple[Action, ...] = ()
+    request: AgentRequestView | None = None
+    actions: tuple[PageActionName, ...] = ()
     command: str | None = None
     tasks: Sequence[str] = ()
     subject: str | None = None
     is_transient: bool = False
 
 
-class Needs:
-    """The needs of a board. Counting them is cheap; each is put into words only when it is asked for.
+class BoardNeeds:
+    """Collects everything on a board that waits for a person.
 
-    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait. ``transient`` are the troubles that
-    are no needs yet. Only the report shows them, as warnings.
+    Counting the needs is cheap; each is formatted only when it is requested.
+
+    ``tasks`` is for ``collect_needs_in_slices``, which has already found the waiting tasks. ``transient`` holds the
+    problems that need no person yet. Only the report shows them, as warnings.
     """
 
-    def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
-        self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
-        found = [need for find in _PROJECT_NEEDS for need in find(source)]
+    def __init__(self, source: BoardViewSource, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
+        self._source, self._tasks = source, tasks or run_without_pauses(_group_tasks_by_need(source))
+        found = [need for find in _PROJECT_NEED_FINDERS for need in find(source)]
         self._others = [need for need in found if source.has_ended or not need.is_transient]
         self.transient = [] if source.has_ended else [need for need in found if need.is_transient]
 
@@ -148,48 +163,56 @@ class Needs:
         return sum(map(len, self._tasks.values())) + len(self._others)
 
     def __iter__(self) -> Iterator[Need]:
-        return chain(self._of_tasks(), self._others)
+        return chain(self._iter_task_needs(), self._others)
 
-    def first(self, count: int) -> list[Need]:
-        """The most urgent needs, each with its first few tasks. Those of the project get up to half of the places."""
-        of_tasks = list(islice(self._of_tasks(), count - min(len(self._others), count // 2)))
+    def list_most_urgent(self, count: int) -> list[Need]:
+        """List the most urgent needs, each with its first few tasks. Project-wide needs get up to half of the
+        places.
+        """
+        of_tasks = list(islice(self._iter_task_needs(), count - min(len(self._others), count // 2)))
         others = self._others[: count - len(of_tasks)]
-        return [*of_tasks, *(msgspec.structs.replace(need, tasks=need.tasks[:_NAMED_MAX]) for need in others)]
+        return [*of_tasks, *(msgspec.structs.replace(need, tasks=need.tasks[:_LISTED_NAMES_MAX]) for need in others)]
 
-    def tasks(self, kind: Kind) -> list[str]:
-        """The tasks with a need of this kind, in order."""
+    def list_tasks_with_need(self, kind: NeedKind) -> list[str]:
+        """List the tasks that have a need of this kind, in order."""
         return self._tasks[kind]
 
-    def of(self, name: str) -> Need | None:
-        """The need of one task."""
+    def find_task_need(self, name: str) -> Need | None:
+        """Return the need of one task, or None if it has none."""
         kind = next((kind for kind, names in self._tasks.items() if name in names), None)
-        return _of_task(kind, name, self._source) if kind else None
+        return _build_task_need(kind, name, self._source) if kind else None
 
-    def _of_tasks(self) -> Iterator[Need]:
-        return (_of_task(kind, name, self._source) for kind, names in self._tasks.items() for name in names)
-
-
-def needs_of(source: Source) -> Sliced[Needs]:
-    """``Needs(source)`` in slices."""
-    return Needs(source, (yield from _waiting_tasks(source)))
+    def _iter_task_needs(self) -> Iterator[Need]:
+        return (_build_task_need(kind, name, self._source) for kind, names in self._tasks.items() for name in names)
 
 
-def all_done(source: Source) -> Need | None:
-    """The news that every task is finished. None if one is not, or if there are none."""
+def collect_needs_in_slices(source: BoardViewSource) -> Sliced[BoardNeeds]:
+    """Build ``BoardNeeds(source)`` in slices, so that an event loop can do other work meanwhile."""
+    return BoardNeeds(source, (yield from _group_tasks_by_need(source)))
+
+
+def build_all_done_notice(source: BoardViewSource) -> Need | None:
+    """Build the entry that says every task is finished. Return None if a task is unfinished, or if there are no
+    tasks.
+    """
     board = source.board
     if not board.tasks or board.totals.finished < len(board.tasks):
         return None
     last_ms = max(task.since_ms for task in board.tasks.values())
-    counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
-    counts[TaskState.ACCEPTED] -= len(planned_goals(board))
+    counts = {
+        state: board.count_in_states(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)
+    }
+    counts[TaskState.ACCEPTED] -= len(find_planned_goals(board))
     numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
-    told = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
-    kind = Kind("all_done", "All done", "check-circle", Tone.SUCCESS)
-    return _need(kind, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
+    summary = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
+    kind = NeedKind("all_done", "All done", "check-circle", ColourTone.SUCCESS)
+    return _build_need(kind, last_ms, "All tasks are finished", f"{summary}.", since_ms=last_ms)
 
 
-def _need(kind: Kind, event: object, title: str, sentence: str, tasks: Sequence[str] = (), **more: Any) -> Need:
-    """``event`` tells this need from others of its kind. ``more`` are its other members."""
+def _build_need(
+    kind: NeedKind, event: object, title: str, sentence: str, tasks: Sequence[str] = (), **more: Any
+) -> Need:
+    """Build a need. ``event`` distinguishes it from others of its kind, and ``more`` holds its other fields."""
     return Need(
         key=f"{kind.code}:{event}",
         kind=kind.code,
@@ -197,84 +220,106 @@ def _need(kind: Kind, event: object, title: str, sentence: str, tasks: Sequence[
         icon=kind.icon,
         tone=kind.tone,
         actions=kind.actions,
-        title=short_line(title, TITLE_CHARS),
-        sentence=short_line(sentence, SENTENCE_CHARS),
+        title=to_short_line(title, TITLE_CHARS_MAX),
+        sentence=to_short_line(sentence, NEED_SENTENCE_CHARS_MAX),
         task=tasks[0] if tasks else None,
         tasks=tasks,
         **more,
     )
 
 
-def _short_hash(text: str) -> str:
-    return digest_hex("need", text.encode(errors="replace"))[:12]
+def _compute_short_hash(text: str) -> str:
+    return compute_hex_digest("need", text.encode(errors="replace"))[:12]
 
 
 # --- tasks ------------------------------------------------------------------------------------------------------------
 
-_REPLY, _JUDGE = (Action.ANSWER_REQUEST, Action.STOP), (Action.APPROVE, Action.REJECT)
-_RETRY = (Action.RETRY, Action.EDIT, Action.DROP)
+_REPLY, _JUDGE = (PageActionName.ANSWER_REQUEST, PageActionName.STOP), (PageActionName.APPROVE, PageActionName.REJECT)
+_RETRY_ACTIONS = (PageActionName.RETRY, PageActionName.EDIT, PageActionName.DROP)
 
-PERMISSION = Kind("permission", "Needs permission", "shield", actions=_REPLY)
-REQUEST = Kind("request", "Question", "question", actions=_REPLY)
-QUESTION = Kind("question", "Question", "question", actions=(Action.ANSWER, Action.DROP))
-PLAN = Kind("plan", "A plan to review", "graph", actions=_JUDGE)
-REVIEW = Kind("review", "To review", "eye", actions=_JUDGE)
-WITHHELD = Kind("withheld", "Not pushed", "shield", actions=(Action.ALLOW_PUSH, *_JUDGE))
-STUCK = Kind("stuck", "Stuck", "alert", Tone.DANGER, _RETRY)
-_STUCK_KINDS: dict[str, Kind] = {
-    WaitCause.STOPPED: Kind("stopped", "Stopped", "stop", Tone.NEUTRAL, _RETRY),
-    WaitCause.DECLINED: Kind("declined", "Declined", "stop", Tone.NEUTRAL, _RETRY),
-    WaitCause.BUDGET: Kind(
-        "task_budget", "Over budget", "coin", Tone.DANGER, (Action.RETRY, Action.BUDGETS, Action.DROP)
+PERMISSION_NEED = NeedKind("permission", "Needs permission", "shield", actions=_REPLY)
+AGENT_REQUEST_NEED = NeedKind("request", "Question", "question", actions=_REPLY)
+QUESTION_NEED = NeedKind("question", "Question", "question", actions=(PageActionName.ANSWER, PageActionName.DROP))
+PLAN_REVIEW_NEED = NeedKind("plan", "A plan to review", "graph", actions=_JUDGE)
+REVIEW_NEED = NeedKind("review", "To review", "eye", actions=_JUDGE)
+WITHHELD_PUSH_NEED = NeedKind("withheld", "Not pushed", "shield", actions=(PageActionName.ALLOW_PUSH, *_JUDGE))
+STUCK_TASK_NEED = NeedKind("stuck", "Stuck", "alert", ColourTone.DANGER, _RETRY_ACTIONS)
+_NEED_BY_WAIT_CAUSE: dict[str, NeedKind] = {
+    WaitCause.STOPPED: NeedKind("stopped", "Stopped", "stop", ColourTone.NEUTRAL, _RETRY_ACTIONS),
+    WaitCause.DECLINED: NeedKind("declined", "Declined", "stop", ColourTone.NEUTRAL, _RETRY_ACTIONS),
+    WaitCause.BUDGET: NeedKind(
+        "task_budget",
+        "Over budget",
+        "coin",
+        ColourTone.DANGER,
+        (PageActionName.RETRY, PageActionName.BUDGETS, PageActionName.DROP),
     ),
 }
-_BY_URGENCY = (PERMISSION, REQUEST, QUESTION, PLAN, WITHHELD, REVIEW, STUCK, *_STUCK_KINDS.values())
+_TASK_NEEDS_BY_URGENCY = (
+    PERMISSION_NEED,
+    AGENT_REQUEST_NEED,
+    QUESTION_NEED,
+    PLAN_REVIEW_NEED,
+    WITHHELD_PUSH_NEED,
+    REVIEW_NEED,
+    STUCK_TASK_NEED,
+    *_NEED_BY_WAIT_CAUSE.values(),
+)
 
 
-def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
-    """The tasks with a need of each kind, the longest wait first."""
-    tasks, pools = source.board.tasks, {} if source.has_ended else source.other_pools(AttemptRole.REVIEW)
+def _group_tasks_by_need(source: BoardViewSource) -> Sliced[dict[NeedKind, list[str]]]:
+    """Group the waiting tasks by their kind of need, with the longest wait first."""
+    tasks, pools = source.board.tasks, {} if source.has_ended else source.find_other_process_pools(AttemptRole.REVIEW)
     reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_review(agent)]
-    found: dict[Kind, list[str]] = {kind: [] for kind in _BY_URGENCY}
-    for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
-        if kind := _kind(name, source, reviewers, pools):
+    found: dict[NeedKind, list[str]] = {kind: [] for kind in _TASK_NEEDS_BY_URGENCY}
+    for number, name in enumerate(source.board.list_in_states(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
+        if kind := _classify_task_need(name, source, reviewers, pools):
             found[kind].append(name)
         if number % TASKS_PER_SLICE == 0:
             yield
     return {kind: sorted(names, key=lambda name: tasks[name].since_ms) for kind, names in found.items()}
 
 
-def _kind(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> Kind | None:
-    match found := status_of(name, source.board):
+def _classify_task_need(
+    name: str, source: BoardViewSource, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
+) -> NeedKind | None:
+    match found := derive_task_status(name, source.board):
         case InReview(is_withheld=True):
-            return WITHHELD
+            return WITHHELD_PUSH_NEED
         case InReview(holds=(), unpushed=str()):  # its push is the need
             return None
         case InReview():
-            return REVIEW if found.needs_person or not _is_left_to_agents(name, source, reviewers, pools) else None
-        case Asking():
-            return PERMISSION if found.request.kind == RequestKind.PERMISSION else REQUEST
-        case Asked():
-            return QUESTION
+            return (
+                REVIEW_NEED if found.needs_person or not _will_an_agent_review(name, source, reviewers, pools) else None
+            )
+        case RunningAgentAsks():
+            return PERMISSION_NEED if found.request.kind == RequestKind.PERMISSION else AGENT_REQUEST_NEED
+        case EndedWithQuestion():
+            return QUESTION_NEED
         case OutOfTries():
-            return STUCK
-        case Stuck():
-            return _STUCK_KINDS.get(found.code, STUCK)
+            return STUCK_TASK_NEED
+        case StuckUntilRetry():
+            return _NEED_BY_WAIT_CAUSE.get(found.code, STUCK_TASK_NEED)
         case PlanProposed():
-            return PLAN
+            return PLAN_REVIEW_NEED
         case _:
             return None
 
 
 def _can_review(agent: LocalAgent) -> bool:
-    """A pause ends by itself, unless the agent is not logged in."""
-    return agent.reviews and agent.activity is not Activity.STOPPED and agent.cause is not AttemptCause.LOGIN
+    """Return whether the agent can review, now or later.
+
+    A paused agent counts, since a pause ends by itself unless the agent is not logged in.
+    """
+    return agent.reviews and agent.activity is not AgentActivity.STOPPED and agent.cause is not AttemptCause.LOGIN
 
 
-def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> bool:
-    """Whether a reviewing agent is at this submission, or one that may judge it will come to it.
+def _will_an_agent_review(
+    name: str, source: BoardViewSource, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]
+) -> bool:
+    """Return whether an agent is reviewing this submission, or one that may judge it will get to it.
 
-    ``pools`` are the reviewers of other processes. Of each, only the first agent and their number are known.
+    ``pools`` are the reviewers of other processes. For each pool, only its first agent and its size are known.
     """
     task = source.board.tasks[name]
     if not (reviewers or pools):
@@ -287,15 +332,15 @@ def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], p
     return any(agent.task == name or agent.name not in authors_and_judges for agent in reviewers)
 
 
-def _of_task(kind: Kind, name: str, source: Source) -> Need:
-    task, found = source.board.tasks[name], source.status(name)
-    why = wording.why_waiting(found, source) or ""
+def _build_task_need(kind: NeedKind, name: str, source: BoardViewSource) -> Need:
+    task, found = source.board.tasks[name], source.get_task_status(name)
+    why = wording.explain_wait_for_page(found, source) or ""
     answer, retry = f"swoosh task answer {name} 'your answer'", f"swoosh task retry {name}"
 
-    def need(sentence: str, command: str, request: Request | None = None, detail: str | None = None) -> Need:
+    def need(sentence: str, command: str, request: AgentRequestView | None = None, detail: str | None = None) -> Need:
         event = f"{name}:{task.claims}:{request.number if request else task.since_ms}"
         since_ms = request.asked_ms if request else task.since_ms
-        return _need(
+        return _build_need(
             kind,
             event,
             task.title,
@@ -308,233 +353,264 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
         )
 
     match found:
-        case Asking(asked):
+        case RunningAgentAsks(asked):
             command = f"swoosh task show {name}" if asked.choices else answer  # it lists the choices
             return need(
-                f"{task.agent} {task_wording.asks_text(asked)}: {asked.text}", command, _request(task.claims, asked)
+                f"{task.agent} {task_wording.get_request_verb(asked)}: {asked.text}",
+                command,
+                _build_request_view(task.claims, asked),
             )
-        case Asked(question):
-            return need(f"The agent asks: {question}", answer, detail=visible(question))
+        case EndedWithQuestion(question):
+            return need(f"The agent asks: {question}", answer, detail=replace_hidden_characters(question))
         case PlanProposed(tasks):
-            proposes = f"{task.agent} proposes {counted(len(tasks), 'task')}"
-            return need(f"{proposes}. Nothing begins before you accept the plan.", plan_command(name))
+            proposes = f"{task.agent} proposes {format_count_with_noun(len(tasks), 'task')}"
+            return need(f"{proposes}. Nothing begins before you accept the plan.", format_plan_command(name))
         case InReview(holds, unpushed=str(unpushed), is_withheld=True):
-            sentence = f"{wording.sentence(unpushed)} {' '.join(map(wording.sentence, holds))}"
-            return need(sentence, f"swoosh task allow-push {name} --commit {task.commit[:SHORT]}")
+            sentence = f"{wording.format_as_sentence(unpushed)} {' '.join(map(wording.format_as_sentence, holds))}"
+            return need(sentence, f"swoosh task allow-push {name} --commit {task.commit[:SHORT_COMMIT_DIGITS]}")
         case InReview(holds):
             awaited = "your approval" if holds else "a review"
             return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
         case OutOfTries(failures):
-            return need(f"It failed {task_wording.times(failures)}. {why}", retry)
-        case Stuck(WaitCause.BUDGET):
+            return need(f"It failed {task_wording.format_repeat_count(failures)}. {why}", retry)
+        case StuckUntilRetry(WaitCause.BUDGET):
             return need(f"{why} A retry gives it a new budget.", retry)
-        case Stuck(WaitCause.NO_PROGRESS):
+        case StuckUntilRetry(WaitCause.NO_PROGRESS):
             return need(f"Too many attempts have made no progress. The last one: {why}", retry)
-        case Stuck(WaitCause.STOPPED):
+        case StuckUntilRetry(WaitCause.STOPPED):
             return need(f"It was stopped. {why}", retry)
         case _:
             return need(why, retry)
 
 
-def _request(attempt: int, asked: AgentRequest) -> Request:
-    choices = [Offer(each.id, one_line(each.label), each.allows) for each in asked.choices]
-    text, detail = visible(asked.text), visible(asked.detail)
-    return Request(attempt, asked.number, asked.kind, text, detail, choices, asked.asked_ms)
+def _build_request_view(attempt: int, asked: AgentInputRequest) -> AgentRequestView:
+    choices = [RequestChoiceView(each.id, to_one_line(each.label), each.allows) for each in asked.choices]
+    text, detail = replace_hidden_characters(asked.text), replace_hidden_characters(asked.detail)
+    return AgentRequestView(attempt, asked.number, asked.kind, text, detail, choices, asked.asked_ms)
 
 
 # --- the project ------------------------------------------------------------------------------------------------------
 
 
-def _standstill(source: Source) -> Iterator[Need]:
+def _find_standstill_needs(source: BoardViewSource) -> Iterator[Need]:
     rules = source.board.rules
     if source.board.totals.finished == len(source.board.tasks):
         return
     if rules.paused:
-        yield _need(
-            Kind("paused", "Paused", "pause", actions=(Action.RESUME,)),
+        yield _build_need(
+            NeedKind("paused", "Paused", "pause", actions=(PageActionName.RESUME,)),
             rules.paused.since_ms,
             "No task begins until you resume",
-            wording.sentence(task_wording.pause_text(rules.paused)),
-            subject=_ALL_TASKS,
+            wording.format_as_sentence(task_wording.describe_agent_pause(rules.paused)),
+            subject=_ALL_TASKS_SUBJECT,
             since_ms=rules.paused.since_ms,
             command="swoosh resume",
         )
-    if (budget := rules.day_budget) and (spent := budgets.day_spent(rules, source.snapshot.usage, source.now_ms)):
-        yield _need(
-            Kind("day_budget", "Budget", "coin", Tone.DANGER, (Action.BUDGETS,)),
-            f"{budgets.day_of(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
+    if (budget := rules.day_budget) and (
+        spent := budgets.describe_spent_day_budget(rules, source.snapshot.usage, source.now_ms)
+    ):
+        yield _build_need(
+            NeedKind("day_budget", "Budget", "coin", ColourTone.DANGER, (PageActionName.BUDGETS,)),
+            f"{budgets.format_utc_day(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
             "Today's budget is spent",
-            f"{task_wording.capitalized(spent)}. They go on at 00:00 UTC, or when you raise it.",
-            subject=_ALL_TASKS,
+            f"{task_wording.capitalize_first_letter(spent)}. They go on at 00:00 UTC, or when you raise it.",
+            subject=_ALL_TASKS_SUBJECT,
             command="swoosh budget --day AMOUNT",
         )
 
 
-def _target(source: Source) -> Iterator[Need]:
+def _find_broken_target_need(source: BoardViewSource) -> Iterator[Need]:
     queue = source.snapshot.queue
     if not queue.target_failure:
         return
     failed = [each for each in queue.checks if each.purpose == CheckPurpose.TARGET and not each.passed]
-    title = one_line(f"{source.board.rules.target or TARGET} fails the check by itself")
-    yield _need(
-        Kind("target", "Broken target", "alert", Tone.DANGER, (Action.ADD,)),
+    title = to_one_line(f"{source.board.rules.target or DEFAULT_TARGET_BRANCH} fails the check by itself")
+    yield _build_need(
+        NeedKind("target", "Broken target", "alert", ColourTone.DANGER, (PageActionName.ADD,)),
         f"{queue.commit}:{source.board.rules.check_hash}",
         title,
         "Only work that fixes it is merged. Add a task for that, or commit a fix.",
         subject=title,
         since_ms=failed[-1].ended_ms if failed else None,
-        detail=visible(queue.target_failure),
+        detail=replace_hidden_characters(queue.target_failure),
         command="swoosh queue",
     )
 
 
-def _notices(source: Source) -> Iterator[Need]:
-    """A notice that is about nothing in particular counts as a new event if it comes back on another day."""
+def _find_notice_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield a need for each notice that requires a person.
+
+    A notice without a specific subject counts as a new event if it returns on another day.
+    """
     for notice in source.all_notices:
         if heading := NOTICE_HEADINGS.get(notice.kind):
             task = source.board.tasks.get(notice.task or "")
             since_ms = source.now_ms if notice.since_ms is None else notice.since_ms
-            need = _need(
-                Kind(notice.kind, heading.label, heading.icon),
-                _short_hash(f"{notice.task}:{notice.about or budgets.day_of(since_ms)}"),
+            need = _build_need(
+                NeedKind(notice.kind, heading.label, heading.icon),
+                _compute_short_hash(f"{notice.task}:{notice.about or budgets.format_utc_day(since_ms)}"),
                 task.title if task else heading.title,
-                wording.sentence(notice.text),
+                wording.format_as_sentence(notice.text),
                 [notice.task] if notice.task else [],
                 subject=notice.task or heading.label.lower(),
                 since_ms=notice.since_ms,
-                detail=notice.detail and visible(notice.detail),
-                command=notice.command and one_line(notice.command),
+                detail=notice.detail and replace_hidden_characters(notice.detail),
+                command=notice.command and to_one_line(notice.command),
                 is_transient=max(0, source.now_ms - since_ms) < heading.after_ms,
             )
-            if source.has_ended and notice.kind in problems.HEADINGS:  # only a merger clears it
-                need = msgspec.structs.replace(need, sentence=f"{need.sentence} {_CHECKED_AGAIN}")
+            if source.has_ended and notice.kind in problems.HEADINGS_BY_PROBLEM:  # only a merger clears it
+                need = msgspec.structs.replace(need, sentence=f"{need.sentence} {_RECHECK_AT_NEXT_START_TEXT}")
             yield need
 
 
-def _accepted(source: Source) -> Iterator[Need]:
-    """One need for all tasks with the same delay, one for all pull requests, and one for what a run has left.
+def _find_accepted_task_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all tasks with the same delay, one for all pull requests, and one for the accepted work that
+    an ended run has left.
 
-    A delay is left out if its cause is a need already. One without a code is put down to a broken target, if any.
+    A delay is left out if its cause is already a need. A delay without a code is attributed to a broken target, if
+    there is one.
     """
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
-    told = {UNPUSHED, *(each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS)}
-    not_to_merge = {each.task for each in source.all_notices if each.kind in problems.INSTEAD_OF_MERGE}
+    reported_codes = {UNPUSHED_REASON_CODE, *(each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS)}
+    not_to_merge = {each.task for each in source.all_notices if each.kind in problems.PROBLEMS_HIDING_MERGE_PROMPT}
     if source.snapshot.queue.target_failure:
-        told.add(problems.Problem.TARGET_BROKEN)
-    for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
-        match status_of(name, source.board):
-            case Queued():
+        reported_codes.add(problems.MergerProblem.TARGET_BROKEN)
+    for name in sorted(source.board.list_in_states(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
+        match derive_task_status(name, source.board):
+            case QueuedForMerge():
                 queued.append(name)
-            case Delivered() if name not in not_to_merge:
+            case AwaitingForgeMerge() if name not in not_to_merge:
                 delivered.append(name)
-            case Delayed(reason, code) if (code or problems.Problem.TARGET_BROKEN) not in told:
+            case MergeDelayed(reason, code) if (code or problems.MergerProblem.TARGET_BROKEN) not in reported_codes:
                 delayed.setdefault(code or reason, (reason, []))[1].append(name)
             case _:
                 pass
-    merge = Kind("merge", "Merge waits", "merge")
+    merge = NeedKind("merge", "Merge waits", "merge")
     for why, names in delayed.values():
-        title, is_new = f"{len(names):,} tasks cannot be merged", source.now_ms - tasks[names[0]].since_ms < GRACE_MS
-        yield _of_group(merge, names, source, title, wording.sentence(why), command="swoosh queue", is_transient=is_new)
+        title, is_new = (
+            f"{len(names):,} tasks cannot be merged",
+            source.now_ms - tasks[names[0]].since_ms < NOTICE_GRACE_PERIOD_MS,
+        )
+        yield _build_group_need(
+            merge, names, source, title, wording.format_as_sentence(why), command="swoosh queue", is_transient=is_new
+        )
     if queued and source.has_ended:
         title = f"{len(queued):,} tasks are not merged yet"
-        yield _of_group(merge, queued, source, title, "Accepted work waits until `swoosh up` runs again.")
+        yield _build_group_need(merge, queued, source, title, "Accepted work waits until `swoosh up` runs again.")
     if delivered:
-        yield _of_group(
-            Kind("pull_requests", "Pull requests", "merge", Tone.NEUTRAL),
+        yield _build_group_need(
+            NeedKind("pull_requests", "Pull requests", "merge", ColourTone.NEUTRAL),
             delivered,
             source,
             f"{len(delivered):,} pull requests are open",
-            _what_to_merge(delivered, tasks),
-            event=budgets.day_of(source.now_ms),  # the forge notifies of each one
+            _describe_open_pull_requests(delivered, tasks),
+            event=budgets.format_utc_day(source.now_ms),  # the forge notifies of each one
         )
 
 
-def _pushes(source: Source) -> Iterator[Need]:
-    """One need for all tasks whose push is due on the same machine for the same cause. It tries again by itself."""
+def _find_push_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all tasks whose push is due on the same machine for the same cause.
+
+    That machine retries by itself.
+    """
     tasks, waiting = source.board.tasks, dict[tuple[str, str], list[tuple[int, str]]]()
-    for name in source.board.in_state(TaskState.DONE, TaskState.ACCEPTED):
-        if (push := tasks[name].awaited_push) and is_due(tasks[name]):
+    for name in source.board.list_in_states(TaskState.DONE, TaskState.ACCEPTED):
+        if (push := tasks[name].awaited_push) and is_push_due(tasks[name]):
             waiting.setdefault((push.machine, push.cause), []).append((max(push.since_ms, tasks[name].since_ms), name))
     for (machine, cause), found in waiting.items():
         (since_ms, first), names = min(found), [name for _, name in sorted(found)]
-        push, where = tasks[first].awaited_push, one_line(machine)
+        push, where = tasks[first].awaited_push, to_one_line(machine)
         assert push is not None
         if is_refused := cause == PushCause.REFUSED:
             why = "The remote refuses the push. Correct the token or the rule, and the work is pushed from"
         else:
             why = "Its push is allowed. Run `swoosh up` on"
-        yield _of_group(
-            Kind(UNPUSHED, "Push waits", "lock", Tone.DANGER),
+        yield _build_group_need(
+            NeedKind(UNPUSHED_REASON_CODE, "Push waits", "lock", ColourTone.DANGER),
             names,
             source,
             f"{len(names):,} tasks wait for their push",
             f"The work is finished. {why} {where}.",
-            subject=listed(names, _NAMED_MAX),
-            detail=visible(push.reason) if is_refused else None,
-            is_transient=not is_refused and source.now_ms - since_ms < GRACE_MS,
+            subject=format_name_list(names, _LISTED_NAMES_MAX),
+            detail=replace_hidden_characters(push.reason) if is_refused else None,
+            is_transient=not is_refused and source.now_ms - since_ms < NOTICE_GRACE_PERIOD_MS,
         )
 
 
-def _what_to_merge(delivered: Sequence[str], tasks: Mapping[str, BoardTask]) -> str:
-    drafts = [name for name in delivered if recorded_dependencies(tasks[name])]
-    ready = [name for name in delivered if not recorded_dependencies(tasks[name])]
-    first = f"Review and merge at the forge: {listed(ready, _NAMED_MAX)}. " if ready else ""
-    return (first + (f"Drafts that wait for other tasks: {listed(drafts, _NAMED_MAX)}." if drafts else "")).strip()
+def _describe_open_pull_requests(delivered: Sequence[str], tasks: Mapping[str, BoardTask]) -> str:
+    drafts = [name for name in delivered if get_recorded_dependencies(tasks[name])]
+    ready = [name for name in delivered if not get_recorded_dependencies(tasks[name])]
+    first = f"Review and merge at the forge: {format_name_list(ready, _LISTED_NAMES_MAX)}. " if ready else ""
+    return (
+        first + (f"Drafts that wait for other tasks: {format_name_list(drafts, _LISTED_NAMES_MAX)}." if drafts else "")
+    ).strip()
 
 
-def _labels(source: Source) -> Iterator[Need]:
-    """One need for all tasks with the same labels. If no worker at all is present, they may just be starting."""
-    for labels, names in source.workers.cannot_take(source.board).items():
-        yield _of_group(
-            Kind("labels", "No agent"),
+def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all tasks with the same labels that no worker has.
+
+    It is transient if no worker at all is present, since they may just be starting.
+    """
+    for labels, names in source.workers.find_tasks_lacking_workers(source.board).items():
+        yield _build_group_need(
+            NeedKind("labels", "No agent"),
             names,
             source,
             f"{len(names):,} tasks cannot begin",
-            f"{task_wording.capitalized(task_wording.no_worker_text(labels))}. Start one with this command.",
-            subject=listed(names, _NAMED_MAX),
-            command=start_command(labels),
+            f"{task_wording.capitalize_first_letter(task_wording.describe_missing_worker(labels))}. "
+            "Start one with this command.",
+            subject=format_name_list(names, _LISTED_NAMES_MAX),
+            command=format_start_worker_command(labels),
             is_transient=not source.workers.pools,
         )
 
 
-def _of_group(
-    kind: Kind, names: Sequence[str], source: Source, title: str, sentence: str, event: str | None = None, **more: Any
+def _build_group_need(
+    kind: NeedKind,
+    names: Sequence[str],
+    source: BoardViewSource,
+    title: str,
+    sentence: str,
+    event: str | None = None,
+    **more: Any,
 ) -> Need:
-    """One need for tasks that wait for the same thing. The ``title`` is used if there are several."""
+    """Build one need for tasks that wait for the same thing. The ``title`` is used if there are several tasks."""
     first = source.board.tasks[names[0]]
     event, title = event or f"{names[0]}:{first.since_ms}", first.title if len(names) == 1 else title
-    return _need(kind, event, title, sentence, names, since_ms=first.since_ms, **more)
+    return _build_need(kind, event, title, sentence, names, since_ms=first.since_ms, **more)
 
 
-def _logins(source: Source) -> Iterator[Need]:
-    """One need for all agents that are not logged in. They try again and again, so its key changes only daily."""
+def _find_login_need(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all agents that are not logged in. They keep retrying, so its key changes only daily."""
     local = {agent.name for agent in source.agents}
     reasons = {agent.name: agent.detail for agent in source.agents if agent.cause is AttemptCause.LOGIN}
     board = source.board
-    for name in chain(index_of(board.tasks).names(Group.WAITING), board.in_state(TaskState.DONE)):
+    for name in chain(
+        get_task_index(board.tasks).get_task_names(TaskGroup.WAITING), board.list_in_states(TaskState.DONE)
+    ):
         task = board.tasks[name]
         if task.attempts and (last := task.attempts[-1]).cause == AttemptCause.LOGIN and last.agent not in local:
             reasons[last.agent] = last.reason
     if reasons:
-        who = one_line(listed(sorted(reasons), _NAMED_MAX))
-        yield _need(
-            Kind("login", "Not logged in", "lock", Tone.DANGER),
-            budgets.day_of(source.now_ms),
+        who = to_one_line(format_name_list(sorted(reasons), _LISTED_NAMES_MAX))
+        yield _build_need(
+            NeedKind("login", "Not logged in", "lock", ColourTone.DANGER),
+            budgets.format_utc_day(source.now_ms),
             f"{who} {'is' if len(reasons) == 1 else 'are'} not logged in",
             f"Log in with the agent's own program, and the work goes on. It said: “{reasons[min(reasons)]}”",
             subject=who,
         )
 
 
-def _outage(source: Source) -> Iterator[Need]:
-    if outage := lasting_outage(source.board):
-        who = one_line(outage.latest.agent)
-        yield _need(
-            Kind("outage", "Agents unavailable", tone=Tone.DANGER),
-            budgets.day_of(outage.since_ms),
+def _find_outage_need(source: BoardViewSource) -> Iterator[Need]:
+    if outage := detect_lasting_outage(source.board):
+        who = to_one_line(outage.latest.agent)
+        yield _build_need(
+            NeedKind("outage", "Agents unavailable", tone=ColourTone.DANGER),
+            budgets.format_utc_day(outage.since_ms),
             f"{who} cannot work",
-            f"The agents were unavailable {task_wording.times(outage.attempts)}. "
+            f"The agents were unavailable {task_wording.format_repeat_count(outage.attempts)}. "
             f"The last reason: “{outage.latest.reason}”",
             subject=who,
             since_ms=outage.since_ms,
@@ -542,31 +618,43 @@ def _outage(source: Source) -> Iterator[Need]:
         )
 
 
-def _halted(source: Source) -> Iterator[Need]:
-    """One need for all agents that have paused or stopped for the same cause, unless that is a need of its own."""
-    halted: dict[tuple[Activity, AttemptCause | None], list[LocalAgent]] = {}
-    told = [AttemptCause.LOGIN, AttemptCause.PAUSE]
-    if budgets.day_spent(source.board.rules, source.snapshot.usage, source.now_ms):
-        told.append(AttemptCause.BUDGET)
+def _find_halted_agent_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all agents that have paused or stopped for the same cause, unless that cause is a need of
+    its own.
+    """
+    halted: dict[tuple[AgentActivity, AttemptCause | None], list[LocalAgent]] = {}
+    reported_causes = [AttemptCause.LOGIN, AttemptCause.PAUSE]
+    if budgets.describe_spent_day_budget(source.board.rules, source.snapshot.usage, source.now_ms):
+        reported_causes.append(AttemptCause.BUDGET)
     for agent in source.agents:
-        if agent.is_halted and agent.cause not in told:
+        if agent.is_halted and agent.cause not in reported_causes:
             halted.setdefault((agent.activity, agent.cause), []).append(agent)
     for (activity, cause), agents in halted.items():
         who, since_ms = (
-            one_line(listed([each.name for each in agents], _NAMED_MAX)),
+            to_one_line(format_name_list([each.name for each in agents], _LISTED_NAMES_MAX)),
             min(each.since_ms for each in agents),
         )
         why, *others = dict.fromkeys(each.detail for each in agents)
-        yield _need(
-            Kind("agent", f"Agent {activity}", tone=Tone.DANGER),
-            f"{budgets.day_of(since_ms)}:{activity}:{cause}",
+        yield _build_need(
+            NeedKind("agent", f"Agent {activity}", tone=ColourTone.DANGER),
+            f"{budgets.format_utc_day(since_ms)}:{activity}:{cause}",
             f"{who} {'has' if len(agents) == 1 else 'have'} {activity}",
-            wording.sentence(f"paused: {why}" if activity is Activity.PAUSED else why),
+            wording.format_as_sentence(f"paused: {why}" if activity is AgentActivity.PAUSED else why),
             subject=who,
             since_ms=since_ms,
-            detail=visible("\n".join(others)) or None,
-            is_transient=activity is Activity.PAUSED and cause not in (AttemptCause.MACHINE, AttemptCause.BUDGET),
+            detail=replace_hidden_characters("\n".join(others)) or None,
+            is_transient=activity is AgentActivity.PAUSED and cause not in (AttemptCause.MACHINE, AttemptCause.BUDGET),
         )
 
 
-_PROJECT_NEEDS = (_standstill, _target, _notices, _accepted, _pushes, _labels, _logins, _outage, _halted)
+_PROJECT_NEED_FINDERS = (
+    _find_standstill_needs,
+    _find_broken_target_need,
+    _find_notice_needs,
+    _find_accepted_task_needs,
+    _find_push_needs,
+    _find_missing_worker_needs,
+    _find_login_need,
+    _find_outage_need,
+    _find_halted_agent_needs,
+)

@@ -1,28 +1,28 @@
-"""The merge queue as the page shows it: the running batch, the tasks that wait, and the latest checks."""
+"""Builds the page's view of the merge queue, with the running batch, the waiting tasks and the latest checks."""
 
 from __future__ import annotations
 
 import msgspec
 
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status import queue_status
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views import wording
-from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
-from cluster.agents.policy.views.highlight import visible
-from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.views.cards import Badge, ColourTone, TaskLink, build_task_link
+from cluster.agents.policy.views.highlight import replace_hidden_characters
+from cluster.agents.policy.views.source import BoardViewSource
 from swoosh.state import Check, CheckOutcome, TaskState
 
-TASKS_SHOWN = 20
+SHOWN_QUEUE_TASKS_MAX = 20
 
 
 class CheckRow(msgspec.Struct, frozen=True, kw_only=True):
-    """A finished check.
+    """Describes a finished check for the page.
 
     Attributes:
-        subject: what it was run on, in words.
-        result: how it ended and after what time, in words.
-        output: the hash under which the machine that ran it keeps what it printed.
+        subject: It says in words what the check was run on.
+        result: It says in words how the check ended, and after what time.
+        output: The machine that ran the check stores its output under this hash.
     """
 
     number: int
@@ -35,8 +35,8 @@ class CheckRow(msgspec.Struct, frozen=True, kw_only=True):
     output: str | None
 
 
-class Batch(msgspec.Struct, frozen=True):
-    """The running check, and the first of its ``total`` tasks."""
+class RunningBatchView(msgspec.Struct, frozen=True):
+    """Describes the running check, with the first of its ``total`` tasks."""
 
     subject: str
     since_ms: int
@@ -44,8 +44,8 @@ class Batch(msgspec.Struct, frozen=True):
     total: int
 
 
-class Waiting(msgspec.Struct, frozen=True):
-    """An accepted task that is not part of the running check."""
+class WaitingTaskRow(msgspec.Struct, frozen=True):
+    """Describes an accepted task that is not part of the running check."""
 
     task: TaskLink
     since_ms: int
@@ -53,15 +53,15 @@ class Waiting(msgspec.Struct, frozen=True):
 
 
 class QueueView(msgspec.Struct, frozen=True, kw_only=True):
-    """The merge queue.
+    """Describes the merge queue for the page.
 
     Attributes:
-        check: the check command; None if work is merged unchecked.
-        at_forge: work is delivered as pull requests, which a forge merges.
-        length: how many accepted tasks are not merged yet, those of the running check included.
-        waiting: the first of ``waiting_total``, the longest wait first.
-        checks: the newest first.
-        target_failure: the end of the output, if the target fails the check by itself.
+        check: It is the check command, or None if work is merged unchecked.
+        at_forge: Work is delivered as pull requests, which a forge merges.
+        length: It counts the accepted tasks that are not merged yet, including those of the running check.
+        waiting: It holds the first of the ``waiting_total`` tasks, with the longest wait first.
+        checks: The newest check comes first.
+        target_failure: It is the end of the output, if the target fails the check by itself.
     """
 
     target: str
@@ -69,63 +69,67 @@ class QueueView(msgspec.Struct, frozen=True, kw_only=True):
     check: str | None
     at_forge: bool
     length: int
-    running: Batch | None
-    waiting: list[Waiting]
+    running: RunningBatchView | None
+    waiting: list[WaitingTaskRow]
     waiting_total: int
     checks: list[CheckRow]
     target_failure: str | None
 
 
-def queue_view(source: Source) -> QueueView:
-    """The merge queue of a project."""
+def build_queue_view(source: BoardViewSource) -> QueueView:
+    """Build the view of a project's merge queue."""
     rules, queue, running = source.board.rules, source.snapshot.queue, source.running_check
-    target = rules.target or TARGET
-    accepted = {name: task for name, task in source.in_state(TaskState.ACCEPTED).items() if task.commit}
+    target = rules.target or DEFAULT_TARGET_BRANCH
+    accepted = {name: task for name, task in source.get_tasks_in_state(TaskState.ACCEPTED).items() if task.commit}
     batch, checked = None, set(running.tasks if running else ())
     if running:
-        links = [link(name, source) for name in running.tasks[:TASKS_SHOWN] if name in source.board.tasks]
-        subject = queue_status.checked_text(running.purpose, (), len(running.tasks))
-        batch = Batch(subject, running.since_ms, links, len(running.tasks))
+        links = [
+            build_task_link(name, source)
+            for name in running.tasks[:SHOWN_QUEUE_TASKS_MAX]
+            if name in source.board.tasks
+        ]
+        subject = queue_status.describe_check_subject(running.purpose, (), len(running.tasks))
+        batch = RunningBatchView(subject, running.since_ms, links, len(running.tasks))
     waiting = sorted((name for name in accepted if name not in checked), key=lambda name: accepted[name].since_ms)
     return QueueView(
-        target=one_line(target),
+        target=to_one_line(target),
         commit=(queue.branch == target and queue.commit) or None,
-        check=one_line(rules.check) or None,
+        check=to_one_line(rules.check) or None,
         at_forge=bool(rules.delivery),
         length=len(accepted),
         running=batch,
-        waiting=[_waiting(name, source) for name in waiting[:TASKS_SHOWN]],
+        waiting=[_build_waiting_task_row(name, source) for name in waiting[:SHOWN_QUEUE_TASKS_MAX]],
         waiting_total=len(waiting),
-        checks=[check_row(check) for check in reversed(queue.checks[-queue_status.CHECKS_SHOWN :])],
-        target_failure=visible(queue.target_failure) or None,
+        checks=[build_check_row(check) for check in reversed(queue.checks[-queue_status.CHECKS_SHOWN :])],
+        target_failure=replace_hidden_characters(queue.target_failure) or None,
     )
 
 
-def _waiting(name: str, source: Source) -> Waiting:
+def _build_waiting_task_row(name: str, source: BoardViewSource) -> WaitingTaskRow:
     task = source.board.tasks[name]
-    why = wording.why_waiting(source.status(name), source) or wording.in_sentence_case(
-        queue_status.why_waiting(name, source.board, source.snapshot.queue, source.now_ms)
+    why = wording.explain_wait_for_page(source.get_task_status(name), source) or wording.to_sentence_case(
+        queue_status.explain_queue_wait(name, source.board, source.snapshot.queue, source.now_ms)
     )
-    return Waiting(link(name, source), task.since_ms, why)
+    return WaitingTaskRow(build_task_link(name, source), task.since_ms, why)
 
 
-def check_row(check: Check) -> CheckRow:
-    """A finished check in words."""
+def build_check_row(check: Check) -> CheckRow:
+    """Build the row that describes a finished check."""
     return CheckRow(
         number=check.number,
-        status=_status(check),
+        status=_build_check_badge(check),
         passed=check.passed,
-        subject=queue_status.checked_text(check.purpose, (), check.tasks),
-        result=queue_status.result_text(check),
+        subject=queue_status.describe_check_subject(check.purpose, (), check.tasks),
+        result=queue_status.describe_check_result(check),
         ended_ms=check.ended_ms,
         duration_ms=check.duration_ms,
         output=check.output or None,
     )
 
 
-def _status(check: Check) -> Badge:
+def _build_check_badge(check: Check) -> Badge:
     if not check.passed:
-        return Badge("Setup failed" if check.outcome == CheckOutcome.SETUP_FAILED else "Failed", Tone.DANGER)
+        return Badge("Setup failed" if check.outcome == CheckOutcome.SETUP_FAILED else "Failed", ColourTone.DANGER)
     if not check.output:
         return Badge("Unchecked")
-    return Badge("Flaky", Tone.WARNING) if check.flaky else Badge("Passed", Tone.SUCCESS)
+    return Badge("Flaky", ColourTone.WARNING) if check.flaky else Badge("Passed", ColourTone.SUCCESS)

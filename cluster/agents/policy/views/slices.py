@@ -1,4 +1,4 @@
-"""Long computations that pause, so that a server's event loop can do other work meanwhile.
+"""Runs long computations with pauses, so that a server's event loop can do other work meanwhile.
 
 Such a computation is a generator. It yields nothing at each pause, and returns its result.
 """
@@ -14,8 +14,8 @@ Sliced: TypeAlias = Generator[None, None, T]
 TASKS_PER_SLICE = 500
 
 
-def at_once(work: Sliced[T]) -> T:
-    """The result, computed without pauses."""
+def run_without_pauses(work: Sliced[T]) -> T:
+    """Run a sliced computation to its end without pausing, and return its result."""
     while True:
         try:
             next(work)
@@ -24,8 +24,10 @@ def at_once(work: Sliced[T]) -> T:
             return result
 
 
-async def in_slices(work: Sliced[T], sleep: Callable[[float], Awaitable[None]]) -> T:
-    """The result, with ``sleep(0)`` at each pause. Pass the ``sleep`` of a clock."""
+async def run_in_slices(work: Sliced[T], sleep: Callable[[float], Awaitable[None]]) -> T:
+    """Run a sliced computation with ``sleep(0)`` at each pause, and return its result. Pass the ``sleep`` of a
+    clock.
+    """
     while True:
         try:
             next(work)

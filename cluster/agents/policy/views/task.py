@@ -1,4 +1,4 @@
-"""The page of one task: all that the log knows about it, and what a person can do."""
+"""Builds the page of one task, with everything that the log knows about it and the actions that a person can take."""
 
 from __future__ import annotations
 
@@ -6,26 +6,47 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.agents.policy.attempts.replies import UNCHANGED
+from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.result import Reason, reasons_to_read
-from cluster.agents.policy.status.task_status import Asked, Merged, Removed
-from cluster.agents.policy.status.usage import BudgetUse, Used, task_budget_use, used, used_by
+from cluster.agents.policy.status.result import ReviewConcern, list_review_concerns
+from cluster.agents.policy.status.task_status import EndedWithQuestion, MergedStatus, RemovedAfterRetention
+from cluster.agents.policy.status.usage import (
+    BudgetUse,
+    UsageSummary,
+    compute_task_budget_use,
+    summarize_task_usage,
+    summarize_usage,
+)
 from cluster.agents.policy.submissions import findings
-from cluster.agents.policy.submissions.unpushed import waiting_text
-from cluster.agents.policy.tasks.revert import revert_note
-from cluster.agents.policy.text import one_line
-from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
-from cluster.agents.policy.views.goal import GoalView, goal_view
-from cluster.agents.policy.views.highlight import visible
-from cluster.agents.policy.views.markdown import Node, link_address, markdown_tree
-from cluster.agents.policy.views.needs import PLAN, REVIEW, Need, Request, needs_of
-from cluster.agents.policy.views.queue import CheckRow, check_row
+from cluster.agents.policy.submissions.unpushed import explain_awaited_push
+from cluster.agents.policy.tasks.revert import describe_revert_status
+from cluster.agents.policy.text import to_one_line
+from cluster.agents.policy.views.cards import (
+    Badge,
+    ColourTone,
+    PageActionName,
+    TaskCard,
+    TaskLink,
+    build_task_card,
+    build_task_link,
+    list_task_actions,
+)
+from cluster.agents.policy.views.goal import GoalView, build_goal_view
+from cluster.agents.policy.views.highlight import replace_hidden_characters
+from cluster.agents.policy.views.markdown import MarkdownNode, filter_link_address, parse_markdown_tree
+from cluster.agents.policy.views.needs import (
+    PLAN_REVIEW_NEED,
+    REVIEW_NEED,
+    AgentRequestView,
+    Need,
+    collect_needs_in_slices,
+)
+from cluster.agents.policy.views.queue import CheckRow, build_check_row
 from cluster.agents.policy.views.slices import Sliced
-from cluster.agents.policy.views.source import Activity, Source
-from cluster.agents.policy.views.wording import in_sentence_case, sentence, why_waiting
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource
+from cluster.agents.policy.views.wording import explain_wait_for_page, format_as_sentence, to_sentence_case
 from swoosh import budgets
-from swoosh.client.check_status import CheckStatus
+from swoosh.client.check_status import MergedCheckStatus
 from swoosh.state import (
     Attempt,
     AttemptOutcome,
@@ -38,27 +59,27 @@ from swoosh.state import (
     UsageTotal,
 )
 
-LINKS_SHOWN = 100
-_TONES: dict[str, Tone] = {
-    AttemptOutcome.SUBMITTED: Tone.SUCCESS,
-    AttemptOutcome.FAILED: Tone.DANGER,
-    AttemptOutcome.INTERRUPTED: Tone.NEUTRAL,
+SHOWN_LINKS_MAX = 100
+_TONE_BY_ATTEMPT_OUTCOME: dict[str, ColourTone] = {
+    AttemptOutcome.SUBMITTED: ColourTone.SUCCESS,
+    AttemptOutcome.FAILED: ColourTone.DANGER,
+    AttemptOutcome.INTERRUPTED: ColourTone.NEUTRAL,
 }
 
 
-class Submission(msgspec.Struct, frozen=True, kw_only=True):
-    """The work that was handed in last. It stays when the task is opened again.
+class SubmissionView(msgspec.Struct, frozen=True, kw_only=True):
+    """Describes the task's latest submission. It stays when the task is reopened.
 
     Attributes:
-        reviewed: what a verdict must name: the ``commit``, or else the evidence exactly. It is not for display.
-        unchanged: the agent says that the task needs no change.
-        holds: why only a person may approve it.
-        unpushed: where it is and why, if it waits for its push.
-        remarks: what the submission gate points out to the reviewer. ``findings`` includes these.
-        runs: how it was tested before its review, in sentences.
-        approvals: how many it has, of ``approvals_needed``. That of an operator is enough by itself.
-        merged: the commit of the target that contains it.
-        command: shows its changes in a terminal.
+        reviewed: A verdict must name this value: the ``commit``, or else the exact evidence. It is not for display.
+        unchanged: The agent says that the task needs no change.
+        holds: They say why only a person may approve it.
+        unpushed: It says where the work is and why, if it waits for its push.
+        remarks: The submission gate points these out to the reviewer. ``findings`` includes them.
+        runs: These sentences say how it was tested before its review.
+        approvals: It has this many of the ``approvals_needed``. An operator's approval is enough by itself.
+        merged: This commit of the target contains it.
+        command: This command shows its changes in a terminal.
     """
 
     reviewed: str
@@ -70,7 +91,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     holds: list[str]
     unpushed: str | None
     remarks: list[str]
-    findings: list[Reason]
+    findings: list[ReviewConcern]
     runs: list[str]
     approvals: int
     approvals_needed: int
@@ -79,7 +100,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PullRequestLink(msgspec.Struct, frozen=True):
-    """A task's pull request. ``url`` is None if the page may not link to it."""
+    """Refers to a task's pull request. ``url`` is None if the page may not link to it."""
 
     number: int
     state: str
@@ -87,11 +108,11 @@ class PullRequestLink(msgspec.Struct, frozen=True):
 
 
 class AttemptRow(msgspec.Struct, frozen=True, kw_only=True):
-    """An attempt or a review. A running one has no ``outcome`` and no ``ended_ms``.
+    """Describes an attempt or a review for the page. A running one has no ``outcome`` and no ``ended_ms``.
 
     Attributes:
-        title: such as ``Attempt 2`` or ``Review of attempt 2``.
-        transcript: the hash of its transcript.
+        title: It reads like ``Attempt 2`` or ``Review of attempt 2``.
+        transcript: It is the hash of the transcript.
     """
 
     number: int
@@ -104,20 +125,20 @@ class AttemptRow(msgspec.Struct, frozen=True, kw_only=True):
     reason: str | None = None
     started_ms: int
     ended_ms: int | None = None
-    used: Used
+    used: UsageSummary
     base: str | None = None
     transcript: str | None = None
 
 
-class Answer(msgspec.Struct, frozen=True):
-    """What an agent has asked, and what a person has answered."""
+class AnswerView(msgspec.Struct, frozen=True):
+    """Holds an agent's question and a person's answer to it."""
 
     question: str
     answer: str
 
 
-class Message(msgspec.Struct, frozen=True):
-    """What a person has told the task's agents. ``read`` says that one has had it."""
+class TaskMessageView(msgspec.Struct, frozen=True):
+    """Describes a person's message to the task's agents. ``read`` says that an agent has received it."""
 
     number: int
     text: str
@@ -126,8 +147,8 @@ class Message(msgspec.Struct, frozen=True):
     read: bool
 
 
-class Comment(msgspec.Struct, frozen=True):
-    """A comment on a line; ``swoosh.state.LineComment`` explains the members."""
+class LineCommentView(msgspec.Struct, frozen=True):
+    """Describes a comment on a line; ``swoosh.state.LineComment`` explains the fields."""
 
     file: str
     line: int
@@ -136,10 +157,10 @@ class Comment(msgspec.Struct, frozen=True):
     removed: bool
 
 
-class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """A verdict on the submission ``commit``. ``current`` says that this is the latest submission.
+class VerdictView(msgspec.Struct, frozen=True, kw_only=True):
+    """Describes a verdict on the submission ``commit``. ``current`` says that this is the latest submission.
 
-    ``given_ms`` is None for one from before statechart 5.
+    ``given_ms`` is None for a verdict from before statechart 5.
     """
 
     attempt: int
@@ -150,41 +171,42 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     status: Badge
     given_ms: int | None
     reason: str
-    comments: list[Comment]
+    comments: list[LineCommentView]
 
 
 class TaskView(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to ``GET view/task``. Lists are oldest first.
+    """Is the response to ``GET view/task``. Lists are oldest first.
 
     Attributes:
-        title: in full, to be edited. So is ``text``, and ``body`` is its Markdown tree.
-        source: where the task comes from. ``source_url`` is set if that is an address to which the page may link.
-        outside: a stranger may have written its text.
-        goal: set if it is one. ``part_of`` is the goal whose plan has added it.
-        plan_file: the plan that it comes from, and ``phase`` its phase there.
-        added_by: the name of the agent that has added it.
-        files: those that it will probably touch.
-        acceptance: its acceptance command, to be edited. A ``proposed_acceptance`` is not run.
-        cause: why it waits, or what has become of it.
-        need: what it needs from a person.
-        question: the one with which its last attempt has ended, until it is answered.
-        request: what its running agent waits for.
-        question_body: the Markdown tree of either kind of question. ``note_body`` is that of the submission's note.
-        after: the tasks that come first. ``dependents`` are the first of the ``dependents_total`` that come after it.
-        earlier_attempts: how many attempts and reviews are no longer kept. ``used`` includes them.
-        checks: those that included its last submission.
-        check_failure: the end of the output when it last failed the check alone.
-        check_status: set once it is merged.
-        to_review: the first tasks of the project that wait for a person's review, in order.
+        title: It is given in full, for editing. So is ``text``, and ``body`` is its Markdown tree.
+        source: It says where the task comes from. ``source_url`` is set if the page may link to it.
+        outside: An outsider may have written its text.
+        goal: It is set if the task is a goal. ``part_of`` is the goal whose plan has added the task.
+        plan_file: The task comes from this plan, and ``phase`` is its phase there.
+        added_by: It is the name of the agent that has added the task.
+        files: The task will probably touch these files.
+        acceptance: It is the acceptance command, for editing. A ``proposed_acceptance`` is not run.
+        cause: It says why the task waits, or what has become of it.
+        need: It says what the task needs from a person.
+        question: The last attempt ended with this question, which is not answered yet.
+        request: The running agent waits for an answer to this request.
+        question_body: It is the Markdown tree of either kind of question. ``note_body`` is that of the submission's
+            note.
+        after: These tasks come first. ``dependents`` are the first of the ``dependents_total`` that come after it.
+        earlier_attempts: It counts the attempts and reviews that are no longer kept. ``used`` includes them.
+        checks: These checks included its last submission.
+        check_failure: It is the end of the output from when the task last failed the check alone.
+        check_status: It is set once the task is merged.
+        to_review: These are the first tasks of the project that wait for a person's review, in order.
     """
 
     project: str
     now_ms: int
     id: str
-    card: Card
+    card: TaskCard
     title: str
     text: str
-    body: list[Node | str]
+    body: list[MarkdownNode | str]
     source: str | None
     source_url: str | None
     outside: bool
@@ -201,203 +223,227 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     cause: str | None
     need: Need | None
     question: str | None
-    request: Request | None
-    question_body: list[Node | str]
+    request: AgentRequestView | None
+    question_body: list[MarkdownNode | str]
     after: list[TaskLink]
     dependents: list[TaskLink]
     dependents_total: int
-    submission: Submission | None
+    submission: SubmissionView | None
     pull_request: PullRequestLink | None
-    note_body: list[Node | str]
+    note_body: list[MarkdownNode | str]
     attempts: list[AttemptRow]
     earlier_attempts: int
     failures: int
     tries: int
-    answers: list[Answer]
-    messages: list[Message]
-    verdicts: list[Verdict]
+    answers: list[AnswerView]
+    messages: list[TaskMessageView]
+    verdicts: list[VerdictView]
     checks: list[CheckRow]
     check_failure: str | None
-    check_status: CheckStatus | None
+    check_status: MergedCheckStatus | None
     conflicts: list[str]
     fails_with: list[TaskLink]
-    used: Used
+    used: UsageSummary
     budget: BudgetUse | None
-    actions: list[Action]
+    actions: list[PageActionName]
     to_review: list[str]
 
 
-def task_view(source: Source, name: str) -> Sliced[TaskView]:
-    """The page of a task that is on the board."""
+def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
+    """Build the page of a task that is on the board."""
     tasks, rules = source.board.tasks, source.board.rules
     task = tasks[name]
-    body = yield from markdown_tree(task.text)
+    body = yield from parse_markdown_tree(task.text)
     dependents = [other for other, each in tasks.items() if name in each.after]
-    needs = yield from needs_of(source)
-    found, need, read = source.status(name), needs.of(name), task.messages_read or 0
-    asked = found.question if isinstance(found, Asked) else None
-    request, submission, pull = need.request if need else None, _submission(name, source), task.pull_request
+    needs = yield from collect_needs_in_slices(source)
+    found, need, read = source.get_task_status(name), needs.find_task_need(name), task.messages_read or 0
+    asked = found.question if isinstance(found, EndedWithQuestion) else None
+    request, submission, pull = need.request if need else None, _build_submission_view(name, source), task.pull_request
     asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
-    question_body = yield from markdown_tree(asked or asked_now or "")
-    note_body = yield from markdown_tree((submission.note if submission else None) or "")
-    goal = None if task.removed else (yield from goal_view(name, task, source))
+    question_body = yield from parse_markdown_tree(asked or asked_now or "")
+    note_body = yield from parse_markdown_tree((submission.note if submission else None) or "")
+    goal = None if task.removed else (yield from build_goal_view(name, task, source))
     return TaskView(
         project=source.project,
         now_ms=source.now_ms,
         id=name,
-        card=card(name, source),
-        title=visible(task.title),
-        text=visible(task.text),
+        card=build_task_card(name, source),
+        title=replace_hidden_characters(task.title),
+        text=replace_hidden_characters(task.text),
         body=body,
-        source=None if task.removed else one_line(task.source) or None,
-        source_url=link_address(task.source),
+        source=None if task.removed else to_one_line(task.source) or None,
+        source_url=filter_link_address(task.source),
         outside=task.outside,
         goal=goal,
-        part_of=link(task.part_of, source) if task.part_of else None,
-        plan_file=one_line(task.origin.file) if task.origin else None,
-        phase=one_line(task.origin.phase) or None if task.origin else None,
-        added_by=source.name_of(task.added_by) if task.added_by else None,
+        part_of=build_task_link(task.part_of, source) if task.part_of else None,
+        plan_file=to_one_line(task.origin.file) if task.origin else None,
+        phase=to_one_line(task.origin.phase) or None if task.origin else None,
+        added_by=source.get_principal_name(task.added_by) if task.added_by else None,
         priority=task.effective_priority,
-        labels=[one_line(each) for each in task.labels or ()],
-        files=[one_line(each) for each in task.files or ()],
-        acceptance=visible(task.acceptance or ""),
-        proposed_acceptance=visible(task.proposed_acceptance or "") or None,
-        cause=_cause(name, source),
+        labels=[to_one_line(each) for each in task.labels or ()],
+        files=[to_one_line(each) for each in task.files or ()],
+        acceptance=replace_hidden_characters(task.acceptance or ""),
+        proposed_acceptance=replace_hidden_characters(task.proposed_acceptance or "") or None,
+        cause=_describe_task_state(name, source),
         need=need,
-        question=asked and visible(asked),
+        question=asked and replace_hidden_characters(asked),
         request=request,
         question_body=question_body,
-        after=[link(each, source) for each in task.after],
-        dependents=[link(each, source) for each in dependents[:LINKS_SHOWN]],
+        after=[build_task_link(each, source) for each in task.after],
+        dependents=[build_task_link(each, source) for each in dependents[:SHOWN_LINKS_MAX]],
         dependents_total=len(dependents),
         submission=submission,
-        pull_request=PullRequestLink(pull.number, pull.state, link_address(pull.url)) if pull else None,
+        pull_request=PullRequestLink(pull.number, pull.state, filter_link_address(pull.url)) if pull else None,
         note_body=note_body,
-        attempts=[*map(_ended, task.attempts or ()), *_running(name, source)],
+        attempts=[*map(_build_ended_attempt_row, task.attempts or ()), *_build_running_attempt_rows(name, source)],
         earlier_attempts=max(0, task.used.attempts - len(task.attempts or ())) if task.used else 0,
         failures=task.failures,
         tries=rules.tries,
-        answers=[Answer(visible(each.question), visible(each.answer)) for each in task.answers or ()],
+        answers=[
+            AnswerView(replace_hidden_characters(each.question), replace_hidden_characters(each.answer))
+            for each in task.answers or ()
+        ],
         messages=[
-            Message(each.number, visible(each.text), source.name_of(each.by), each.sent_ms, each.number <= read)
+            TaskMessageView(
+                each.number,
+                replace_hidden_characters(each.text),
+                source.get_principal_name(each.by),
+                each.sent_ms,
+                each.number <= read,
+            )
             for each in task.messages or ()
         ],
-        verdicts=[_verdict(each, task, source) for each in task.past_verdicts or _verdicts_of_earlier_release(task)],
-        checks=[check_row(each) for each in task.checks or ()],
-        check_failure=visible(task.check_failure or "") or None,
-        check_status=found.check if isinstance(found, Merged) else None,
-        conflicts=[one_line(path) for path in task.conflicts or ()],
-        fails_with=[link(each, source) for each in task.fails_with or ()],
-        used=used_by(task),
-        budget=task_budget_use(rules.task_budget, task),
-        actions=actions_for(task),
-        to_review=[*needs.tasks(PLAN), *needs.tasks(REVIEW)][:LINKS_SHOWN],
+        verdicts=[
+            _build_verdict_view(each, task, source) for each in task.past_verdicts or _convert_legacy_verdicts(task)
+        ],
+        checks=[build_check_row(each) for each in task.checks or ()],
+        check_failure=replace_hidden_characters(task.check_failure or "") or None,
+        check_status=found.check if isinstance(found, MergedStatus) else None,
+        conflicts=[to_one_line(path) for path in task.conflicts or ()],
+        fails_with=[build_task_link(each, source) for each in task.fails_with or ()],
+        used=summarize_task_usage(task),
+        budget=compute_task_budget_use(rules.task_budget, task),
+        actions=list_task_actions(task),
+        to_review=[*needs.list_tasks_with_need(PLAN_REVIEW_NEED), *needs.list_tasks_with_need(REVIEW_NEED)][
+            :SHOWN_LINKS_MAX
+        ],
     )
 
 
-def _cause(name: str, source: Source) -> str | None:
+def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
     board = source.board
-    if isinstance(found := source.status(name), Removed):
-        return sentence(found.text)
-    task, why = board.tasks[name], why_waiting(found, source)
+    if isinstance(found := source.get_task_status(name), RemovedAfterRetention):
+        return format_as_sentence(found.text)
+    task, why = board.tasks[name], explain_wait_for_page(found, source)
     match task.state:
         case TaskState.MERGED:
-            return (note := revert_note(name, board.tasks)) and in_sentence_case(note)
+            return (note := describe_revert_status(name, board.tasks)) and to_sentence_case(note)
         case TaskState.DROPPED:
-            return in_sentence_case(one_line(task.note)) or None
-        case TaskState.OPEN if standstill := task_wording.standstill(board, source.snapshot.usage, source.now_ms):
-            return " ".join(map(sentence, filter(None, (standstill, why))))
+            return to_sentence_case(to_one_line(task.note)) or None
+        case TaskState.OPEN if standstill := task_wording.explain_standstill(
+            board, source.snapshot.usage, source.now_ms
+        ):
+            return " ".join(map(format_as_sentence, filter(None, (standstill, why))))
         case _:
             return why
 
 
-def _submission(name: str, source: Source) -> Submission | None:
+def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView | None:
     task = source.board.tasks[name]
     if task.removed or not (task.commit or task.evidence):
         return None
-    rules, is_handed_in = source.board.rules, task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED)
-    return Submission(
+    rules, is_submitted = source.board.rules, task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED)
+    return SubmissionView(
         reviewed=task.commit or task.evidence,
         commit=task.commit or None,
-        branch=one_line(task.branch) or None,
-        evidence=one_line(task.evidence) or None,
-        unchanged=not task.commit and task.evidence.startswith(UNCHANGED),
-        note=visible(task.note) if is_handed_in and task.note else None,
-        holds=[in_sentence_case(one_line(each)) for each in task.holds or ()],
-        unpushed=(unpushed := waiting_text(task)) and in_sentence_case(unpushed),
-        remarks=[in_sentence_case(one_line(each)) for each in task.remarks or ()],
-        findings=reasons_to_read(task),
-        runs=[in_sentence_case(each) for each in findings.run_sentences(task.runs)] if task.runs else [],
+        branch=to_one_line(task.branch) or None,
+        evidence=to_one_line(task.evidence) or None,
+        unchanged=not task.commit and task.evidence.startswith(UNCHANGED_EVIDENCE_PREFIX),
+        note=replace_hidden_characters(task.note) if is_submitted and task.note else None,
+        holds=[to_sentence_case(to_one_line(each)) for each in task.holds or ()],
+        unpushed=(unpushed := explain_awaited_push(task)) and to_sentence_case(unpushed),
+        remarks=[to_sentence_case(to_one_line(each)) for each in task.remarks or ()],
+        findings=list_review_concerns(task),
+        runs=[to_sentence_case(each) for each in findings.format_evidence_runs(task.runs)] if task.runs else [],
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,
-        command=task_wording.diff_command(name) if task.commit else None,
+        command=task_wording.format_diff_command(name) if task.commit else None,
     )
 
 
-def _ended(attempt: Attempt) -> AttemptRow:
+def _build_ended_attempt_row(attempt: Attempt) -> AttemptRow:
     return AttemptRow(
         number=attempt.number,
         role=attempt.role,
-        title=task_wording.attempt_title(attempt.role, attempt.number),
-        agent=one_line(attempt.agent),
+        title=task_wording.format_attempt_title(attempt.role, attempt.number),
+        agent=to_one_line(attempt.agent),
         running=False,
         outcome=attempt.outcome,
         status=Badge(
-            task_wording.capitalized(task_wording.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)
+            task_wording.capitalize_first_letter(task_wording.describe_attempt_outcome(attempt)),
+            _TONE_BY_ATTEMPT_OUTCOME.get(attempt.outcome, ColourTone.WARNING),
         ),
-        reason=in_sentence_case(visible(attempt.reason)) or None,
+        reason=to_sentence_case(replace_hidden_characters(attempt.reason)) or None,
         started_ms=attempt.started_ms,
         ended_ms=attempt.ended_ms,
-        used=used(budgets.total_of(attempt)),
+        used=summarize_usage(budgets.total_of(attempt)),
         base=attempt.base or None,
         transcript=attempt.transcript or None,
     )
 
 
-def _running(name: str, source: Source) -> Iterator[AttemptRow]:
-    """The attempt that has the claim, and the reviews that agents of this process are at."""
+def _build_running_attempt_rows(name: str, source: BoardViewSource) -> Iterator[AttemptRow]:
+    """Yield rows for the attempt that holds the claim, and for the reviews that agents of this process are running."""
     task = source.board.tasks[name]
 
     def row(role: AttemptRole, agent: str, started_ms: int, usage: Usage) -> AttemptRow:
         return AttemptRow(
             number=task.claims,
             role=role,
-            title=task_wording.attempt_title(role, task.claims),
-            agent=one_line(agent),
+            title=task_wording.format_attempt_title(role, task.claims),
+            agent=to_one_line(agent),
             running=True,
             outcome=None,
-            status=Badge("Running", Tone.ACTIVE),
+            status=Badge("Running", ColourTone.ACTIVE),
             started_ms=started_ms,
-            used=used(UsageTotal(usage, attempts=1, duration_ms=max(0, source.now_ms - started_ms))),
+            used=summarize_usage(UsageTotal(usage, attempts=1, duration_ms=max(0, source.now_ms - started_ms))),
         )
 
     if task.state == TaskState.CLAIMED:
         yield row(AttemptRole.WORK, task.agent, task.since_ms, task.so_far or Usage())
     for agent in source.agents:
-        if (agent.activity, agent.task, task.state) == (Activity.REVIEWING, name, TaskState.DONE):
+        if (agent.activity, agent.task, task.state) == (AgentActivity.REVIEWING, name, TaskState.DONE):
             yield row(AttemptRole.REVIEW, agent.name, agent.since_ms, Usage())
 
 
-def _verdicts_of_earlier_release(task: BoardTask) -> list[PastVerdict]:
-    """Before statechart 5, a task kept only the verdicts on its last submission, and not their times."""
+def _convert_legacy_verdicts(task: BoardTask) -> list[PastVerdict]:
+    """Convert the verdicts of a task from before statechart 5, which kept only those on its last submission, and
+    not their times.
+    """
     work = task.commit or task.evidence
     return [PastVerdict(task.claims, work, by, each.verdict, 0, each.reason) for by, each in task.verdicts.items()]
 
 
-def _verdict(given: PastVerdict, task: BoardTask, source: Source) -> Verdict:
+def _build_verdict_view(given: PastVerdict, task: BoardTask, source: BoardViewSource) -> VerdictView:
     approves = given.verdict == "approve"
-    return Verdict(
+    return VerdictView(
         attempt=given.attempt,
-        commit=one_line(given.commit),
+        commit=to_one_line(given.commit),
         current=given.commit == (task.commit or task.evidence),
-        by=source.name_of(given.by),
+        by=source.get_principal_name(given.by),
         verdict=given.verdict,
-        status=Badge("Approved", Tone.SUCCESS) if approves else Badge("Changes requested", Tone.DANGER),
+        status=Badge("Approved", ColourTone.SUCCESS) if approves else Badge("Changes requested", ColourTone.DANGER),
         given_ms=given.given_ms or None,
-        reason=visible(given.reason),
+        reason=replace_hidden_characters(given.reason),
         comments=[
-            Comment(visible(each.file), each.line, visible(each.text), visible(each.quote), each.removed)
+            LineCommentView(
+                replace_hidden_characters(each.file),
+                each.line,
+                replace_hidden_characters(each.text),
+                replace_hidden_characters(each.quote),
+                each.removed,
+            )
             for each in given.comments
         ],
     )

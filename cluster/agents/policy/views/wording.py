@@ -1,4 +1,4 @@
-"""Why a task waits, as the page says it: in sentences, and without what a badge beside them already says.
+"""Says why a task waits in the page's wording: in sentences, and without facts that a badge beside them already shows.
 
 ``status`` has the same facts as phrases, which the terminal joins into one line.
 """
@@ -7,43 +7,56 @@ from __future__ import annotations
 
 import re
 
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.merging.target import TARGET
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.task_status import Asked, Asking, Delayed, InReview, OutOfTries, Stuck, TaskStatus
-from cluster.agents.policy.text import short_line
-from cluster.agents.policy.views.source import Source
-from swoosh.state import AgentRequest
+from cluster.agents.policy.status.task_status import (
+    EndedWithQuestion,
+    InReview,
+    MergeDelayed,
+    OutOfTries,
+    RunningAgentAsks,
+    StuckUntilRetry,
+    TaskStatus,
+)
+from cluster.agents.policy.text import to_short_line
+from cluster.agents.policy.views.source import BoardViewSource
+from swoosh.state import AgentInputRequest
 
-_PLAIN_FIRST_WORD = re.compile(r"[a-z]+(?:[ ,:;]|$)")
-
-
-def in_sentence_case(phrase: str) -> str:
-    """A phrase with a capital, unless it begins with something like a name or a path, such as ``claude-1``."""
-    return task_wording.capitalized(phrase) if _PLAIN_FIRST_WORD.match(phrase) else phrase
-
-
-def sentence(phrase: str) -> str:
-    """A phrase as a sentence."""
-    return in_sentence_case(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
+_PLAIN_FIRST_WORD_PATTERN = re.compile(r"[a-z]+(?:[ ,:;]|$)")
 
 
-def why_waiting(found: TaskStatus, source: Source) -> str | None:
-    """Why a task waits. None if it gets on, is finished, or simply has not had its turn yet."""
+def to_sentence_case(phrase: str) -> str:
+    """Capitalize a phrase, unless it begins with something like a name or a path, such as ``claude-1``."""
+    return task_wording.capitalize_first_letter(phrase) if _PLAIN_FIRST_WORD_PATTERN.match(phrase) else phrase
+
+
+def format_as_sentence(phrase: str) -> str:
+    """Turn a phrase into a sentence, with a capital and final punctuation."""
+    return to_sentence_case(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
+
+
+def explain_wait_for_page(found: TaskStatus, source: BoardViewSource) -> str | None:
+    """Say why a task waits. Return None if it is making progress, is finished, or simply has not had its turn yet."""
     match found:
-        case Asked(text) | Asking(AgentRequest(text=text)):
-            return short_line(text)
-        case Stuck(reason=reason):
-            return _reason(reason) or None
+        case EndedWithQuestion(text) | RunningAgentAsks(AgentInputRequest(text=text)):
+            return to_short_line(text)
+        case StuckUntilRetry(reason=reason):
+            return _format_reason_sentence(reason) or None
         case InReview(holds):
-            return " ".join(map(_reason, (*holds, *task_wording.why_unreviewed(found)))) or None
-        case Delayed(code=None | Problem.TARGET_BROKEN) if source.snapshot.queue.target_failure:
-            return f"Waits until {short_line(source.board.rules.target or TARGET)} passes the check again."
+            return (
+                " ".join(map(_format_reason_sentence, (*holds, *task_wording.explain_missing_verdict(found)))) or None
+            )
+        case MergeDelayed(code=None | MergerProblem.TARGET_BROKEN) if source.snapshot.queue.target_failure:
+            return (
+                "Waits until "
+                f"{to_short_line(source.board.rules.target or DEFAULT_TARGET_BRANCH)} passes the check again."
+            )
         case _:
-            why = task_wording.cause_text(found)
-            return why and (sentence(why) if isinstance(found, OutOfTries) else in_sentence_case(why))
+            why = task_wording.explain_status_wait(found)
+            return why and (format_as_sentence(why) if isinstance(found, OutOfTries) else to_sentence_case(why))
 
 
-def _reason(text: str) -> str:
-    line = short_line(text)
-    return line and sentence(line)
+def _format_reason_sentence(text: str) -> str:
+    line = to_short_line(text)
+    return line and format_as_sentence(line)

@@ -1,7 +1,7 @@
-"""What keeps a pull request from being merged and is nothing that its agent could mend, as needs.
+"""Turns the blockers of a pull request that its agent cannot fix into warnings for people.
 
-The log keeps only a few warnings, and one cause often blocks every request. So a failure of the base branch is one
-warning, and only the first few other blocked requests get one each.
+The log keeps only a few warnings, and one cause often blocks every pull request. So a failure of the base branch is one
+warning, and only the first few other blocked pull requests get one each.
 """
 
 from __future__ import annotations
@@ -10,23 +10,26 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, ForgeEvent, ForgeEventKind, ForgePull
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.text import listed, short_line
-from cluster.agents.pull_requests.policy.decision import Request
-from cluster.agents.pull_requests.policy.feedback import name_of
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.text import format_name_list, to_short_line
+from cluster.agents.pull_requests.policy.decision import PullSnapshot
+from cluster.agents.pull_requests.policy.feedback import format_actor_name
 from swoosh.state import BoardTask, MergeWarning, PullState
 
-CODES = (Problem.PULL_REQUEST_BLOCKED, Problem.BASE_CHECK_FAILS)
-SEPARATE_MAX = 8
-_NAMED_MAX = 3
-_RUN_AGAIN = (
+BLOCKER_WARNING_CODES = (MergerProblem.PULL_REQUEST_BLOCKED, MergerProblem.BASE_CHECK_FAILS)
+SEPARATE_WARNINGS_MAX = 8
+_LISTED_NAMES_MAX = 3
+_RERUN_CHECK_ADVICE = (
     "Run it again at the forge. If the work is the cause, tell the agent in a comment that begins with /swoosh."
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Blockers:
-    """What blocks one request. ``dequeued`` is its removal from the forge's merge queue."""
+class PullBlockers:
+    """Holds the checks and events that block one pull request.
+
+    ``dequeued`` is its removal from the forge's merge queue.
+    """
 
     pull: ForgePull
     failed_on_base: tuple[ForgeCheck, ...]
@@ -34,30 +37,33 @@ class Blockers:
     dequeued: ForgeEvent | None
 
 
-def blockers_of(task: BoardTask, request: Request) -> Blockers | None:
-    """None if nothing blocks the request, or if new work will replace what it has."""
+def find_pull_blockers(task: BoardTask, request: PullSnapshot) -> PullBlockers | None:
+    """Return the blockers of a pull request, or None if there are none or new work will replace its commits."""
     if not task.is_delivered or request.pull.state is not PullState.OPEN:
         return None
-    checks, dequeued = request.discussion.checks, _dequeued(request)
+    checks, dequeued = request.discussion.checks, _find_merge_queue_removal(request)
     if not (checks.failed_on_base or checks.held_up or dequeued):
         return None
-    return Blockers(request.pull, checks.failed_on_base, checks.held_up, dequeued)
+    return PullBlockers(request.pull, checks.failed_on_base, checks.held_up, dequeued)
 
 
-def warnings(blocked: Mapping[str, Blockers]) -> Iterator[MergeWarning]:
-    """The needs for the blocked requests of these tasks."""
+def build_blocker_warnings(blocked: Mapping[str, PullBlockers]) -> Iterator[MergeWarning]:
+    """Yield the warnings for the blocked pull requests of these tasks."""
     oldest_first = sorted(blocked.items(), key=lambda each: each[1].pull.number)
     if on_base := {name: each for name, each in oldest_first if each.failed_on_base}:
-        yield _base_fails(on_base)
-    others = [_blocked(name, each) for name, each in oldest_first if each.held_up or each.dequeued]
-    yield from others[:SEPARATE_MAX]
-    if rest := [each.task for each in others[SEPARATE_MAX:]]:
-        text = f"more pull requests are blocked: those of {listed(rest, _NAMED_MAX)}"
-        yield MergeWarning(Problem.PULL_REQUEST_BLOCKED, text, "Look at their checks at the forge.")
+        yield _build_base_failure_warning(on_base)
+    others = [_build_blocked_pull_warning(name, each) for name, each in oldest_first if each.held_up or each.dequeued]
+    yield from others[:SEPARATE_WARNINGS_MAX]
+    if rest := [each.task for each in others[SEPARATE_WARNINGS_MAX:]]:
+        text = f"more pull requests are blocked: those of {format_name_list(rest, _LISTED_NAMES_MAX)}"
+        yield MergeWarning(MergerProblem.PULL_REQUEST_BLOCKED, text, "Look at their checks at the forge.")
 
 
-def _dequeued(request: Request) -> ForgeEvent | None:
-    """SWOOSH comments on each new submission. An earlier removal was about other work."""
+def _find_merge_queue_removal(request: PullSnapshot) -> ForgeEvent | None:
+    """Return the pull request's removal from the forge's merge queue, if that is still relevant.
+
+    SWOOSH comments on each new submission, so a removal before its last comment was about other work.
+    """
     events = request.discussion.conversation.events
     last = next(
         (each for each in reversed(events) if each.kind in (ForgeEventKind.QUEUED, ForgeEventKind.DEQUEUED)), None
@@ -67,29 +73,36 @@ def _dequeued(request: Request) -> ForgeEvent | None:
     return None if any(each.at_ms >= last.at_ms for each in request.own_comments) else last
 
 
-def _base_fails(blocked: Mapping[str, Blockers]) -> MergeWarning:
-    names = _names(*(check for each in blocked.values() for check in each.failed_on_base))
-    base, tasks = short_line(next(iter(blocked.values())).pull.base), listed(list(blocked), _NAMED_MAX)
+def _build_base_failure_warning(blocked: Mapping[str, PullBlockers]) -> MergeWarning:
+    names = _format_check_names(*(check for each in blocked.values() for check in each.failed_on_base))
+    base, tasks = (
+        to_short_line(next(iter(blocked.values())).pull.base),
+        format_name_list(list(blocked), _LISTED_NAMES_MAX),
+    )
     text = f"a check fails for {tasks}, but also on {base}, so the work is not sent back ({names})"
     advice = "Fix it there, or add a task for that. Once it passes there, work for which it is still red goes back."
-    return MergeWarning(Problem.BASE_CHECK_FAILS, text, advice)
+    return MergeWarning(MergerProblem.BASE_CHECK_FAILS, text, advice)
 
 
-def _blocked(name: str, blockers: Blockers) -> MergeWarning:
+def _build_blocked_pull_warning(name: str, blockers: PullBlockers) -> MergeWarning:
     pull, causes, advice = blockers.pull, [], []
     if stopped := [each for each in blockers.held_up if each.state is ForgeCheckState.STOPPED]:
-        causes.append(f"a check has timed out, was cancelled or could not run ({_names(*stopped)})")
-        advice.append(_RUN_AGAIN)
+        causes.append(f"a check has timed out, was cancelled or could not run ({_format_check_names(*stopped)})")
+        advice.append(_RERUN_CHECK_ADVICE)
     if waiting := [each for each in blockers.held_up if each.state is ForgeCheckState.AWAITS_APPROVAL]:
-        causes.append(f"a check waits for a person to approve or start it ({_names(*waiting)})")
+        causes.append(f"a check waits for a person to approve or start it ({_format_check_names(*waiting)})")
         advice.append("Read the change, and then let the check run at the forge.")
     if event := blockers.dequeued:
-        why = f", because {short_line(event.reason, 120)}" if event.reason else f" by {name_of(event.by)}"
+        why = f", because {to_short_line(event.reason, 120)}" if event.reason else f" by {format_actor_name(event.by)}"
         causes.append(f"it was removed from the merge queue{why}")
         advice.append("Add it to the queue again, or request changes.")
-    links = (f"{name_of(each.name)}: {short_line(each.url)}" for each in blockers.held_up[:_NAMED_MAX] if each.url)
+    links = (
+        f"{format_actor_name(each.name)}: {to_short_line(each.url)}"
+        for each in blockers.held_up[:_LISTED_NAMES_MAX]
+        if each.url
+    )
     return MergeWarning(
-        Problem.PULL_REQUEST_BLOCKED,
+        MergerProblem.PULL_REQUEST_BLOCKED,
         f"the pull request of {name} is blocked: {'; '.join(causes)}",
         " ".join(advice),
         "\n".join((pull.url, *links)),
@@ -98,5 +111,5 @@ def _blocked(name: str, blockers: Blockers) -> MergeWarning:
     )
 
 
-def _names(*checks: ForgeCheck) -> str:
-    return listed(sorted({name_of(each.name) for each in checks}), _NAMED_MAX)
+def _format_check_names(*checks: ForgeCheck) -> str:
+    return format_name_list(sorted({format_actor_name(each.name) for each in checks}), _LISTED_NAMES_MAX)

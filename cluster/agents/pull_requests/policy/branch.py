@@ -1,7 +1,7 @@
-"""The commits on the branch of a pull request, and whose they are.
+"""Classifies the commits on the branch of a pull request by who made them.
 
-SWOOSH commits there in the user's name, so the committer says nothing. Its commits have a trailer with their own change
-id instead. One that a person has amended no longer fits its trailer, and counts as that person's.
+SWOOSH commits there in the user's name, so the committer does not identify its commits. They have a trailer with their
+own change id instead. A commit that a person has amended no longer matches its trailer, and counts as that person's.
 """
 
 from __future__ import annotations
@@ -11,48 +11,54 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import NamedTuple
 
-from cluster.agents.policy.commits.change_trailer import ChangeName
+from cluster.agents.policy.commits.change_trailer import SubmissionReference
 
 
-class Kind(Enum):
-    """Who has made a commit."""
+class CommitOrigin(Enum):
+    """Says who made a commit on the branch of a pull request."""
 
     DELIVERED = auto()
-    """SWOOSH, for a pull request."""
+    """SWOOSH wrote the commit for a pull request."""
     AGENTS = auto()
-    """An agent: it is part of a submission, or of unfinished work."""
+    """An agent wrote the commit, as part of a submission or of unfinished work."""
     PEOPLES = auto()
     PLAIN_MERGE = auto()
-    """A merge that has nothing of its own, such as that of the button "Update branch"."""
+    """The commit is a merge without changes of its own, such as the button "Update branch" creates."""
     EDITED_MERGE = auto()
-    """A person's merge with edits, such as the solution of a conflict."""
+    """The commit is a person's merge with edits, such as the resolution of a conflict."""
 
 
 class BranchCommit(NamedTuple):
-    """A commit. Only a ``DELIVERED`` one has the ``name`` of a submission."""
+    """Describes one commit on the branch of a pull request.
+
+    Only a ``DELIVERED`` commit has the ``name`` of a submission.
+    """
 
     id: str
     parents: tuple[str, ...]
-    kind: Kind
-    name: ChangeName | None = None
+    kind: CommitOrigin
+    name: SubmissionReference | None = None
 
     @property
-    def is_peoples(self) -> bool:
-        """Whether it has work of a person."""
-        return self.kind in (Kind.PEOPLES, Kind.EDITED_MERGE)
+    def has_human_work(self) -> bool:
+        """Return whether the commit contains a person's work."""
+        return self.kind in (CommitOrigin.PEOPLES, CommitOrigin.EDITED_MERGE)
 
 
 @dataclass(frozen=True)
-class Branch:
-    """The branch of ``task``, with the commits that the base branch lacks, oldest first. Its ``tip`` may be gone."""
+class PullBranch:
+    """Holds the commits on the branch of ``task`` that the base branch lacks, oldest first.
+
+    ``tip`` is None if the branch is gone.
+    """
 
     task: str
     tip: str | None
     commits: tuple[BranchCommit, ...] = ()
 
     @cached_property
-    def dependencies(self) -> list[BranchCommit]:
-        """The commits of other tasks with which it begins."""
+    def dependency_commits(self) -> list[BranchCommit]:
+        """Return the commits of other tasks with which the branch begins."""
         found, later = [], set[str]()
         for each in self.commits:
             if each.name and each.name.task != self.task and later.isdisjoint(each.parents):
@@ -62,16 +68,21 @@ class Branch:
         return found
 
     @cached_property
-    def own(self) -> list[BranchCommit]:
-        """The other commits. One of another task that a person has added counts as that person's."""
+    def own_commits(self) -> list[BranchCommit]:
+        """Return the commits that are not those of dependencies.
+
+        Another task's commit that a person has added counts as that person's.
+        """
         return [
-            BranchCommit(each.id, each.parents, Kind.PEOPLES) if each.name and each.name.task != self.task else each
+            BranchCommit(each.id, each.parents, CommitOrigin.PEOPLES)
+            if each.name and each.name.task != self.task
+            else each
             for each in self.commits
-            if each not in self.dependencies
+            if each not in self.dependency_commits
         ]
 
-    def ancestors(self, commit: str) -> set[str]:
-        """A commit of the branch, and those that it contains."""
+    def collect_ancestors(self, commit: str) -> set[str]:
+        """Return a commit of the branch together with all its ancestors on the branch."""
         found = {commit}
         for each in reversed(self.commits):
             if each.id in found:

@@ -1,6 +1,6 @@
-"""Which checks at a forge count, and whom the ones that have not passed are for: the agent or a person.
+"""Decides which checks at a forge count, and whether the agent or a person must deal with those that have not passed.
 
-The checks that the base branch requires count. If it requires none, all count but jobs that are allowed to fail.
+The checks that the base branch requires count. If it requires none, all count except jobs that are allowed to fail.
 """
 
 from __future__ import annotations
@@ -11,45 +11,52 @@ from dataclasses import dataclass
 from cluster.agents.forges.policy.branch_rules import BranchRules
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, MayFail
 
-_RESULTS = (ForgeCheckState.PASSED, ForgeCheckState.FAILED)
-_TROUBLES = (ForgeCheckState.FAILED, ForgeCheckState.STOPPED, ForgeCheckState.AWAITS_APPROVAL)
+_CONCLUSIVE_CHECK_STATES = (ForgeCheckState.PASSED, ForgeCheckState.FAILED)
+_PROBLEM_CHECK_STATES = (ForgeCheckState.FAILED, ForgeCheckState.STOPPED, ForgeCheckState.AWAITS_APPROVAL)
 
 
 @dataclass(frozen=True, slots=True)
-class Below:
-    """The checks of what a request's work is built on.
+class BaselineChecks:
+    """Holds the checks of the commits that a pull request is built on.
 
     Attributes:
-        base: those of the newest commits of the base branch, the newest first.
-        dependencies: those of the open requests whose work it includes.
+        base: has the checks of the newest commits of the base branch, the newest first.
+        dependencies: has the checks of the open pull requests whose work it includes.
     """
 
     base: Sequence[Sequence[ForgeCheck]] = ()
     dependencies: Sequence[ForgeCheck] = ()
 
-    def on_base(self, name: str) -> ForgeCheckState | None:
-        """The newest result of a check there, or else pending if it runs. None if the base has no such check."""
+    def get_state_on_base(self, name: str) -> ForgeCheckState | None:
+        """Return the newest result of a check on the base branch, or pending if it has none but is running.
+
+        Return None if the base branch has no such check.
+        """
         is_running = False
         for checks in self.base:
             states = {each.state for each in checks if each.name == name}
-            if results := states.intersection(_RESULTS):
+            if results := states.intersection(_CONCLUSIVE_CHECK_STATES):
                 return ForgeCheckState.FAILED if ForgeCheckState.FAILED in results else ForgeCheckState.PASSED
             is_running |= ForgeCheckState.PENDING in states
         return ForgeCheckState.PENDING if is_running else None
 
-    def has_results(self, checks: Iterable[ForgeCheck]) -> bool:
-        """Whether no older commit of the base needs to be read for these checks."""
-        return all(self.on_base(each.name) in _RESULTS for each in checks)
+    def has_results_for(self, checks: Iterable[ForgeCheck]) -> bool:
+        """Return whether the base branch has a result for each of these checks, so that no older commit must be
+        read.
+        """
+        return all(self.get_state_on_base(each.name) in _CONCLUSIVE_CHECK_STATES for each in checks)
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
-    """The checks of a request that count and have not passed. Those of which it is too early to say are in no list.
+class UnpassedChecks:
+    """Holds the checks of a pull request that count and have not passed.
+
+    A check that cannot be classified yet is in no list.
 
     Attributes:
-        failed: the work has broken them, so they are for the agent.
-        failed_on_base: they fail on the base branch too.
-        held_up: they were stopped, or wait for approval.
+        failed: were broken by the work, so the agent must fix them.
+        failed_on_base: fail on the base branch too.
+        held_up: were stopped, or wait for approval.
     """
 
     failed: tuple[ForgeCheck, ...] = ()
@@ -57,33 +64,36 @@ class Standing:
     held_up: tuple[ForgeCheck, ...] = ()
 
 
-def has_trouble(checks: Iterable[ForgeCheck]) -> bool:
-    """Whether it matters which of these checks count."""
-    return any(each.state in _TROUBLES for each in checks)
+def has_problem_checks(checks: Iterable[ForgeCheck]) -> bool:
+    """Return whether any of these checks has failed, was stopped, or waits for approval."""
+    return any(each.state in _PROBLEM_CHECK_STATES for each in checks)
 
 
-def counted_failures(checks: Sequence[ForgeCheck], rules: BranchRules) -> list[ForgeCheck]:
-    """The failed checks that count."""
-    return [each for each in checks if each.state is ForgeCheckState.FAILED and _counts(each, checks, rules)]
+def select_counted_failures(checks: Sequence[ForgeCheck], rules: BranchRules) -> list[ForgeCheck]:
+    """Return the failed checks that count under the branch's rules."""
+    return [each for each in checks if each.state is ForgeCheckState.FAILED and _is_counted_check(each, checks, rules)]
 
 
-def standing(checks: Sequence[ForgeCheck], rules: BranchRules, below: Below) -> Standing:
-    """How a commit with these checks stands. A failure that a dependency has too is left to that one's agent."""
+def classify_unpassed_checks(checks: Sequence[ForgeCheck], rules: BranchRules, below: BaselineChecks) -> UnpassedChecks:
+    """Classify the checks of a commit that count and have not passed.
+
+    A failure that a dependency shares is left to that dependency's agent.
+    """
     failed, failed_on_base = [], []
     unsettled = {
         each.name for each in below.dependencies if each.state in (ForgeCheckState.FAILED, ForgeCheckState.PENDING)
     }
-    for each in counted_failures(checks, rules):
-        on_base = below.on_base(each.name)
+    for each in select_counted_failures(checks, rules):
+        on_base = below.get_state_on_base(each.name)
         if on_base is ForgeCheckState.FAILED:
             failed_on_base.append(each)
         elif on_base is not ForgeCheckState.PENDING and each.name not in unsettled:
             failed.append(each)
-    held_up = (each for each in checks if _is_held_up(each, checks) and _counts(each, checks, rules))
-    return Standing(tuple(failed), tuple(failed_on_base), tuple(held_up))
+    held_up = (each for each in checks if _is_check_stalled(each, checks) and _is_counted_check(each, checks, rules))
+    return UnpassedChecks(tuple(failed), tuple(failed_on_base), tuple(held_up))
 
 
-def _counts(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules) -> bool:
+def _is_counted_check(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules) -> bool:
     if not rules.required_checks:
         return check.may_fail is MayFail.NO
     if check.is_workflow:  # its jobs have no names yet, so it counts if a required one is missing
@@ -91,8 +101,11 @@ def _counts(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules)
     return rules.requires(check.name)
 
 
-def _is_held_up(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> bool:
-    """A run is often cancelled in favour of a later one."""
+def _is_check_stalled(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> bool:
+    """Return whether a check waits for approval, or was stopped and has no later run.
+
+    A run is often cancelled in favour of a later one.
+    """
     if check.state is ForgeCheckState.STOPPED:
         return not any(each.name == check.name and each.at_ms > check.at_ms for each in checks)
     return check.state is ForgeCheckState.AWAITS_APPROVAL

@@ -1,6 +1,7 @@
-"""What SWOOSH writes at a pull request: its title, its part of the description, and its comments.
+"""Builds the texts that SWOOSH writes at a pull request: its title, SWOOSH's section of the description, and its
+comments.
 
-The part lies between two hidden markers, and people may write around it.
+The section lies between two hidden markers, and people may write around it.
 """
 
 from __future__ import annotations
@@ -10,36 +11,43 @@ from collections.abc import Iterator, Mapping, Sequence
 from textwrap import indent
 from typing import NamedTuple
 
-from cluster.agents.policy.inert_text import block_quote, code_block, inert, inert_markdown
-from cluster.agents.policy.status.result import reasons_to_read
-from cluster.agents.policy.status.task_status import Asked, Stuck, awaited_input
+from cluster.agents.policy.inert_text import (
+    format_safe_block_quote,
+    format_safe_code_block,
+    sanitize_for_forge,
+    sanitize_forge_markdown,
+)
+from cluster.agents.policy.status.result import list_review_concerns
+from cluster.agents.policy.status.task_status import EndedWithQuestion, StuckUntilRetry, derive_awaiting_input_status
 from cluster.agents.policy.submissions import findings
-from cluster.agents.policy.submissions.approvals import reviews_of
-from cluster.agents.policy.tasks.source_issue import own_issue
-from cluster.agents.policy.tasks.unmerged_dependencies import has_closed_request
-from cluster.agents.policy.text import SHORT, one_line, short_line
+from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
+from cluster.agents.policy.tasks.source_issue import match_source_issue
+from cluster.agents.policy.tasks.unmerged_dependencies import has_closed_pull_request
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line, to_short_line
 from swoosh.state import BoardTask, PullRequest, WaitCause
 
 _TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
-_POINTS_CHARS = 8_000
-_PART_CHARS = 60_000
+_REVIEW_POINTS_CHARS_MAX = 8_000
+_SECTION_CHARS_MAX = 60_000
 """GitHub refuses a description of more than 65,536 characters, and people may add to it."""
-_BEGIN = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
-_END = "<!-- swoosh:end -->"
-_PART = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_END}", re.DOTALL)
-_DROPPED = "dropped"
-_DEPENDENCIES = "### Merge these first"
-_FEEDBACK = "A review that does not approve, or a comment that begins with `/swoosh`, sends this back to an agent."
+_SECTION_BEGIN_MARKER = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
+_SECTION_END_MARKER = "<!-- swoosh:end -->"
+_SECTION_PATTERN = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_SECTION_END_MARKER}", re.DOTALL)
+_DROP_MARKER_PREFIX = "dropped"
+_DEPENDENCIES_HEADING = "### Merge these first"
+_FEEDBACK_INSTRUCTIONS = (
+    "A review that does not approve, or a comment that begins with `/swoosh`, sends this back to an agent."
+)
 
 
-class Evidence(NamedTuple):
-    """How a submission was checked before its delivery.
+class DeliveryEvidence(NamedTuple):
+    """Describes how a submission was reviewed and checked before its delivery.
 
     Attributes:
-        names: the name of each principal that has approved it.
-        base: the commit into which it was merged for the check.
-        command: the check, without secrets; None if the project has none.
-        receipt: the signed commit message for that merge, which is stored with the receipts.
+        names: has the name of each principal that approved it.
+        base: is the commit into which it was merged for the check.
+        command: is the check command without secrets, or None if the project has none.
+        receipt: is the signed commit message for that merge, which is stored with the receipts.
     """
 
     names: Mapping[str, str]
@@ -49,172 +57,213 @@ class Evidence(NamedTuple):
 
 
 class SignedMerge(NamedTuple):
-    """The ``message``, with a receipt, for the merge of a request's commit ``head`` into the commit ``base``."""
+    """Holds the ``message``, with a receipt, for merging a pull request's commit ``head`` into the commit ``base``."""
 
     base: str
     head: str
     message: str
 
 
-class Notice(NamedTuple):
-    """A comment of SWOOSH. Its ``marker`` is the same whenever it is written for the same occasion."""
+class PullNotice(NamedTuple):
+    """Holds a comment that SWOOSH posts at a pull request.
+
+    Its ``marker`` is the same whenever it is written for the same occasion.
+    """
 
     marker: str
     text: str
 
 
-def title(task: BoardTask) -> str:
-    """The title of a new request. People may change it later."""
-    return inert(short_line(task.title, _TITLE_CHARS))
+def build_pull_title(task: BoardTask) -> str:
+    """Build the title of a new pull request. People may change it later."""
+    return sanitize_for_forge(to_short_line(task.title, _TITLE_CHARS))
 
 
-def part(
-    name: str, task: BoardTask, evidence: Evidence, dependencies: Mapping[str, BoardTask], merge: SignedMerge | None
+def build_description_section(
+    name: str,
+    task: BoardTask,
+    evidence: DeliveryEvidence,
+    dependencies: Mapping[str, BoardTask],
+    merge: SignedMerge | None,
 ) -> str:
-    """SWOOSH's part of the description, for the task's accepted submission and its unmerged dependencies."""
-    start = [_BEGIN.format(name=name), *_dependencies(dependencies), *_paragraphs(name, task, evidence)]
-    whole = "\n\n".join([*start, *_receipt(merge), _FEEDBACK, _END])
-    return whole if len(whole) <= _PART_CHARS else "\n\n".join([*start, _FEEDBACK, _END])
+    """Build SWOOSH's section of the description, for the task's accepted submission and its unmerged dependencies."""
+    start = [
+        _SECTION_BEGIN_MARKER.format(name=name),
+        *_format_dependencies_section(dependencies),
+        *_iter_description_paragraphs(name, task, evidence),
+    ]
+    whole = "\n\n".join([*start, *_format_receipt_section(merge), _FEEDBACK_INSTRUCTIONS, _SECTION_END_MARKER])
+    return (
+        whole
+        if len(whole) <= _SECTION_CHARS_MAX
+        else "\n\n".join([*start, _FEEDBACK_INSTRUCTIONS, _SECTION_END_MARKER])
+    )
 
 
-def with_part(description: str, own: str) -> str:
-    """A description in which SWOOSH's part is ``own``. All that people have written around it stays."""
-    if _PART.search(description):
-        return _PART.sub(lambda _: own, description, count=1)
+def replace_description_section(description: str, own: str) -> str:
+    """Return the description with ``own`` as SWOOSH's section. Everything that people have written around it stays."""
+    if _SECTION_PATTERN.search(description):
+        return _SECTION_PATTERN.sub(lambda _: own, description, count=1)
     return f"{description.rstrip()}\n\n{own}".lstrip()
 
 
-def is_about(name: str, description: str) -> bool:
-    """Whether SWOOSH has written this description for the task. Earlier releases wrote only trailers."""
+def is_description_for_task(name: str, description: str) -> bool:
+    """Return whether SWOOSH wrote this description for the task. Earlier releases wrote only trailers."""
     return f"<!-- swoosh:task {name} " in description or f"Task: {name}" in description.splitlines()
 
 
-def names_dependencies(description: str) -> bool:
-    """Whether SWOOSH has written this description for a request that has to wait for others."""
-    return _DEPENDENCIES in description.splitlines()
+def lists_dependencies(description: str) -> bool:
+    """Return whether SWOOSH wrote this description for a pull request that must wait for others."""
+    return _DEPENDENCIES_HEADING in description.splitlines()
 
 
-def update_notice(task: BoardTask) -> Notice:
-    """For a request that has got a new submission. The summary may answer what people have asked."""
-    summary = f"\n\n{block_quote(task.note)}" if task.note.strip() else ""
-    return Notice(f"submission {task.commit}", f"{_agent(task)} has submitted {task.commit[:SHORT]}.{summary}")
+def build_update_notice(task: BoardTask) -> PullNotice:
+    """Build the comment for a pull request that has received a new submission.
+
+    Its summary may answer people's questions.
+    """
+    summary = f"\n\n{format_safe_block_quote(task.note)}" if task.note.strip() else ""
+    return PullNotice(
+        f"submission {task.commit}",
+        f"{_format_agent_name(task)} has submitted {task.commit[:SHORT_COMMIT_DIGITS]}.{summary}",
+    )
 
 
-def folded_notice(commits: Sequence[str], branch: str) -> Notice:
-    """For a request that was rebuilt without some commits of people, whose changes the new submission has."""
+def build_folded_commits_notice(commits: Sequence[str], branch: str) -> PullNotice:
+    """Build the comment for a pull request that was rebuilt without some commits by people, whose changes are in
+    the new submission.
+    """
     text = (
         f"SWOOSH has rebuilt this branch. These commits no longer apply by themselves: {', '.join(commits)}. The agent "
         f"has worked their changes into the newest commit, and the originals are on the branch `{branch}`."
     )
-    return Notice(f"folded {commits[-1]}", text)
+    return PullNotice(f"folded {commits[-1]}", text)
 
 
-def stuck_notice(task: BoardTask) -> Notice:
-    """For an open request whose task waits for a person."""
-    marker, status = f"stuck {task.since_ms}", awaited_input(task)
-    if isinstance(status, Asked):
+def build_stuck_notice(task: BoardTask) -> PullNotice:
+    """Build the comment for an open pull request whose task waits for a person."""
+    marker, status = f"stuck {task.since_ms}", derive_awaiting_input_status(task)
+    if isinstance(status, EndedWithQuestion):
         how = "To answer, begin a comment with `/swoosh`."
-        return Notice(marker, f"The agent has a question:\n\n{block_quote(status.question)}\n\n{how}")
+        return PullNotice(marker, f"The agent has a question:\n\n{format_safe_block_quote(status.question)}\n\n{how}")
     why = f"It has used up its tries. The last reason: {''.join(task.reasons[-1:])}"
     how = "For another attempt, comment `/swoosh retry`. The agent gets any text after that."
-    if isinstance(status, Stuck):
+    if isinstance(status, StuckUntilRetry):
         why = status.reason
         if status.code == WaitCause.BUDGET:
             how = "An operator can give it a new budget with `swoosh task retry`."
-    return Notice(marker, f"No agent works on this for now.\n\n{block_quote(_cut(why, _REASON_CHARS))}\n\n{how}")
+    return PullNotice(
+        marker,
+        f"No agent works on this for now.\n\n{format_safe_block_quote(_truncate_text(why, _REASON_CHARS))}\n\n{how}",
+    )
 
 
-def drop_notice(task: BoardTask) -> Notice:
-    """For a request that is about to be closed."""
-    why = f"\n\n{block_quote(_cut(task.note, _REASON_CHARS))}" if task.note.strip() else ""
-    return Notice(f"{_DROPPED} {task.since_ms}", f"SWOOSH closes this request, because its task was dropped.{why}")
+def build_drop_notice(task: BoardTask) -> PullNotice:
+    """Build the comment for a pull request that is about to be closed because its task was dropped."""
+    why = f"\n\n{format_safe_block_quote(_truncate_text(task.note, _REASON_CHARS))}" if task.note.strip() else ""
+    return PullNotice(
+        f"{_DROP_MARKER_PREFIX} {task.since_ms}", f"SWOOSH closes this request, because its task was dropped.{why}"
+    )
 
 
-def merge_notice(task: BoardTask) -> Notice:
-    """For a request that is about to be closed, because the base branch has got its change in another way."""
+def build_already_merged_notice(task: BoardTask) -> PullNotice:
+    """Build the comment for a pull request that is about to be closed because the base branch got its change in
+    another way.
+    """
     text = (
-        f"SWOOSH closes this request, because the base branch already has its change, as of {task.merged[:SHORT]}. "
+        "SWOOSH closes this request, because the base branch already has its change, "
+        f"as of {task.merged[:SHORT_COMMIT_DIGITS]}. "
         "That happens when a later request that includes it is merged first. The task counts as merged."
     )
-    return Notice(f"merged {task.merged}", text)
+    return PullNotice(f"merged {task.merged}", text)
 
 
-def duplicate_notice(recorded: PullRequest) -> Notice:
-    """For a second request of one task."""
-    return Notice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
+def build_duplicate_notice(recorded: PullRequest) -> PullNotice:
+    """Build the comment for closing a second pull request of the same task."""
+    return PullNotice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
 
 
-def stranger_notice() -> Notice:
-    """For a request from a task's branch that somebody without rights has opened."""
-    return Notice("stranger", "SWOOSH has closed this request, because it opens the one for this branch itself.")
+def build_stranger_notice() -> PullNotice:
+    """Build the comment for closing a pull request that somebody without rights has opened from a task's branch."""
+    return PullNotice("stranger", "SWOOSH has closed this request, because it opens the one for this branch itself.")
 
 
-def is_drop_notice(marker: str | None) -> bool:
-    """Whether this is the marker of a ``drop_notice``."""
-    return marker is not None and marker.startswith(_DROPPED)
+def is_drop_notice_marker(marker: str | None) -> bool:
+    """Return whether this is the marker of a comment from ``build_drop_notice``."""
+    return marker is not None and marker.startswith(_DROP_MARKER_PREFIX)
 
 
-def _dependencies(tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+def _format_dependencies_section(tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if not tasks:
         return
-    yield _DEPENDENCIES
-    yield "\n".join(f"- `{name}`: {_dependency(task)}" for name, task in tasks.items())
+    yield _DEPENDENCIES_HEADING
+    yield "\n".join(f"- `{name}`: {_format_dependency_line(task)}" for name, task in tasks.items())
     yield "This request is a draft until then. SWOOSH rebuilds it whenever one of them is merged, changed or closed."
 
 
-def _dependency(task: BoardTask) -> str:
+def _format_dependency_line(task: BoardTask) -> str:
     if record := task.open_pull_request:
-        return f"{inert_markdown(record.url)}, included here as a commit"
-    if task.pull_request and has_closed_request(task):
-        url = inert_markdown(task.pull_request.url)
+        return f"{sanitize_forge_markdown(record.url)}, included here as a commit"
+    if task.pull_request and has_closed_pull_request(task):
+        url = sanitize_forge_markdown(task.pull_request.url)
         return f"{url} was closed without a merge, and is left out here. Reopen it, or retry or drop that task."
     return "no open request, left out here"
 
 
-def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]:
+def _iter_description_paragraphs(name: str, task: BoardTask, evidence: DeliveryEvidence) -> Iterator[str]:
     if task.note.strip():
-        yield from ("### Summary", block_quote(task.note))
+        yield from ("### Summary", format_safe_block_quote(task.note))
     yield f"### Task `{name}`"
-    yield block_quote(_cut(f"{one_line(task.title)}\n\n{task.text}", _TASK_CHARS))
-    if own_issue(task):
+    yield format_safe_block_quote(_truncate_text(f"{to_one_line(task.title)}\n\n{task.text}", _TASK_CHARS))
+    if match_source_issue(task):
         yield f"Closes {task.source}"
     yield "### Review and check"
-    yield f"{_agent(task)} has submitted {task.commit[:SHORT]}."
-    verdicts = reviews_of(task)
+    yield f"{_format_agent_name(task)} has submitted {task.commit[:SHORT_COMMIT_DIGITS]}."
+    verdicts = get_real_review_verdicts(task)
     for who, verdict in verdicts.items():
-        yield f"{_name(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
+        yield f"{_escape_name(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
         if verdict.reason.strip():
-            yield block_quote(_cut(verdict.reason, _REASON_CHARS))
+            yield format_safe_block_quote(_truncate_text(verdict.reason, _REASON_CHARS))
     if not verdicts:
         yield "Nobody has reviewed it in SWOOSH."
-    if points := list(map(str, reasons_to_read(task))):
+    if points := list(map(str, list_review_concerns(task))):
         yield "Look at these points with care:"
-        yield block_quote(_cut("\n".join(f"- {one_line(each)}" for each in points), _POINTS_CHARS))
+        yield format_safe_block_quote(
+            _truncate_text("\n".join(f"- {to_one_line(each)}" for each in points), _REVIEW_POINTS_CHARS_MAX)
+        )
     if task.runs:
         yield "These runs were made before the review:"
-        yield block_quote("\n".join(f"- {each}" for each in findings.run_sentences(task.runs)))
+        yield format_safe_block_quote("\n".join(f"- {each}" for each in findings.format_evidence_runs(task.runs)))
     if evidence.command is None:
         yield "The project has no check in SWOOSH."
     else:
-        yield from (f"Merged into {evidence.base[:SHORT]}, it has passed the check:", code_block(evidence.command))
+        yield from (
+            f"Merged into {evidence.base[:SHORT_COMMIT_DIGITS]}, it has passed the check:",
+            format_safe_code_block(evidence.command),
+        )
     yield "To verify this in a clone, before or after the merge, type `swoosh receipts fetch` and `swoosh audit`."
 
 
-def _receipt(merge: SignedMerge | None) -> Iterator[str]:
-    """Programs read this. It is indented, so that a squash whose message is the description has no receipt line."""
+def _format_receipt_section(merge: SignedMerge | None) -> Iterator[str]:
+    """Yield the paragraphs with the receipt, which programs read.
+
+    It is indented, so that a squash whose message is the description has no receipt line.
+    """
     if merge:
         yield "<details><summary>Receipt</summary>"
         yield f"This message is signed for the merge of {merge.head} into {merge.base}."
         yield from (indent(merge.message.rstrip("\n"), "    "), "</details>")
 
 
-def _agent(task: BoardTask) -> str:
-    return _name(task.agent or "An agent")
+def _format_agent_name(task: BoardTask) -> str:
+    return _escape_name(task.agent or "An agent")
 
 
-def _name(name: str) -> str:
-    return inert_markdown(short_line(name.replace("`", "'").replace("~", "-"), 80))  # they could begin a code block
+def _escape_name(name: str) -> str:
+    return sanitize_forge_markdown(
+        to_short_line(name.replace("`", "'").replace("~", "-"), 80)
+    )  # they could begin a code block
 
 
-def _cut(text: str, chars: int) -> str:
+def _truncate_text(text: str, chars: int) -> str:
     return text if len(text) <= chars else f"{text[:chars]}…"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from cluster.agents.policy.tasks.revert import reverted_by
-from cluster.agents.policy.text import listed, one_line
+from cluster.agents.policy.tasks.revert import get_reverted_task_id
+from cluster.agents.policy.text import format_name_list, to_one_line
 from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState
 
 
@@ -37,11 +37,11 @@ def select_merges(
     offered, needs = dict.fromkeys(each.task for each in offers), _build_dependency_graph(offers, tasks)
     for name in named:
         if name not in tasks:
-            raise ValueError(f"there is no task {one_line(name)}; `swoosh take --dry-run` lists what you can take")
+            raise ValueError(f"there is no task {to_one_line(name)}; `swoosh take --dry-run` lists what you can take")
         if name not in offered and tasks[name].state != TaskState.MERGED and not tasks[name].goal:
             raise ValueError(f"task {name} is {tasks[name].state}, not merged; see `swoosh task show {name}`")
     for name in offered:  # reverted work is taken without its revert only if it is named
-        if (reverted := reverted_by(tasks[name])) in needs and reverted not in named:
+        if (reverted := get_reverted_task_id(tasks[name])) in needs and reverted not in named:
             needs[reverted].append(name)
     wanted = _find_reachable(named, needs) if named else set(offered)
     newest = {each.task: position for position, each in enumerate(offers)}
@@ -57,7 +57,7 @@ def select_merges(
         "Already in your branch, or without any change": [n for n in named if n not in offered and not tasks[n].goal],
         "Included, because your choice depends on them": [n for n in chosen if named and n not in named],
         "Warning: you take work that was reverted since. These reverts are left out": [
-            name for name in offered if name not in wanted and reverted_by(tasks[name]) in chosen
+            name for name in offered if name not in wanted and get_reverted_task_id(tasks[name]) in chosen
         ],
         **{
             f"Left out unless you name them or add --again, because {reason}": [
@@ -67,14 +67,14 @@ def select_merges(
         },
         "Left out, because they depend on those": [name for name in offered if name in blocked and name not in doubts],
     }
-    return MergeSelection(positions, [f"{text}: {listed(names)}." for text, names in notes.items() if names])
+    return MergeSelection(positions, [f"{text}: {format_name_list(names)}." for text, names in notes.items() if names])
 
 
 def find_reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
     """Return the position of each reverted task in ``names``, paired with the position of its revert."""
     latest, pairs = dict[str | None, int](), []
     for position, name in enumerate(names):
-        if (reverted := reverted_by(tasks[name])) in latest:
+        if (reverted := get_reverted_task_id(tasks[name])) in latest:
             pairs.append((latest.pop(reverted), position))
         else:
             latest[name] = position
@@ -95,7 +95,7 @@ def _build_dependency_graph(offers: Sequence[OfferedMerge], tasks: Mapping[str, 
     earlier: set[str] = set()
     for name, _ in offers:
         needs[name] += reverts.get(name, ())
-        if reverted := reverted_by(tasks[name]):
+        if reverted := get_reverted_task_id(tasks[name]):
             needs[name] += earlier & {reverted}
             reverts.setdefault(reverted, []).append(name)
         earlier.add(name)

@@ -6,9 +6,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from cluster.agents.policy.commits.model import Commit
-from cluster.agents.policy.tasks.revert import dependents, reverted_by
-from cluster.agents.policy.text import SHORT, counted, listed, one_line, short_line
+from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.tasks.revert import get_reverted_task_id, list_transitive_dependents
+from cluster.agents.policy.text import (
+    SHORT_COMMIT_DIGITS,
+    format_count_with_noun,
+    format_name_list,
+    to_one_line,
+    to_short_line,
+)
 from swoosh.state import BoardTask, TaskState
 
 _LINES_SHOWN, _TASKS_NAMED = 20, 10
@@ -35,14 +41,14 @@ class ResetPlan:
     """
 
     branch: str
-    commit: Commit
+    commit: HistoryCommit
     tip: str
     recorded: str
     discarded: tuple[str, ...]
     missing: tuple[str, ...]
     reopened: tuple[str, ...]
     dropped: tuple[str, ...]
-    commits: tuple[Commit, ...]
+    commits: tuple[HistoryCommit, ...]
     foreign: tuple[str, ...]
     reverts: tuple[str, ...]
 
@@ -65,55 +71,72 @@ def select_tasks_to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, dro
     retention period, which nobody could do again.
     """
     names = set(lost)
-    return names if drop else {name for name in lost if tasks[name].removed or reverted_by(tasks[name]) in names}
+    return (
+        names if drop else {name for name in lost if tasks[name].removed or get_reverted_task_id(tasks[name]) in names}
+    )
 
 
 def find_unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
     """Return the unmerged reverts of lost tasks. They would undo the work once it has been done again."""
     names = set(lost)
     return [
-        name for name, task in tasks.items() if reverted_by(task) in names and not (task.is_finished or name in names)
+        name
+        for name, task in tasks.items()
+        if get_reverted_task_id(task) in names and not (task.is_finished or name in names)
     ]
 
 
 def describe_reset(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     """Yield the lines that tell the user what the reset will do."""
     verb = "stays at" if reset.tip == reset.commit.id else "goes back to"
-    yield f"{one_line(reset.branch)} {verb} {reset.commit.id[:SHORT]} ({short_line(reset.commit.subject)})."
+    yield (
+        f"{to_one_line(reset.branch)} {verb} {reset.commit.id[:SHORT_COMMIT_DIGITS]} "
+        f"({to_short_line(reset.commit.subject)})."
+    )
     for names, fate in ((reset.reopened, "reopened and done again by agents"), (reset.dropped, "dropped")):
         if names:
-            yield f"It loses {counted(len(names), 'merged task')}, to be {fate}:"
-            yield from _indent_and_truncate([f"{name}: {short_line(tasks[name].title)}" for name in names])
+            yield f"It loses {format_count_with_noun(len(names), 'merged task')}, to be {fate}:"
+            yield from _indent_and_truncate([f"{name}: {to_short_line(tasks[name].title)}" for name in names])
     if reset.commits:
-        yield f"It loses {counted(len(reset.commits), 'commit')} of no task:"
+        yield f"It loses {format_count_with_noun(len(reset.commits), 'commit')} of no task:"
         yield from _indent_and_truncate(
-            [f"{each.id[:SHORT]} {short_line(each.subject)}" for each in reversed(reset.commits)]
+            [f"{each.id[:SHORT_COMMIT_DIGITS]} {to_short_line(each.subject)}" for each in reversed(reset.commits)]
         )
-    yield from (f"This repository lacks {commit[:SHORT]}, so that commit cannot be kept." for commit in reset.missing)
+    yield from (
+        f"This repository lacks {commit[:SHORT_COMMIT_DIGITS]}, so that commit cannot be kept."
+        for commit in reset.missing
+    )
     yield from _describe_consequences(reset, tasks)
 
 
 def _describe_consequences(reset: ResetPlan, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if reset.reverts:
-        yield f"These reverts are no longer needed, and are dropped: {listed(reset.reverts, _TASKS_NAMED)}."
+        yield f"These reverts are no longer needed, and are dropped: {format_name_list(reset.reverts, _TASKS_NAMED)}."
     lost = {*reset.reopened, *reset.dropped, *reset.reverts}
     others = {name: task for name, task in tasks.items() if name not in lost}
     for names, then in (
         (reset.reopened, "reopened ones, and wait for them again"),
         (reset.dropped, "dropped ones, and go on without their work"),
     ):
-        after = [name for name in dependents(set(names), tasks) if name in others and not tasks[name].is_finished]
+        after = [
+            name
+            for name in list_transitive_dependents(set(names), tasks)
+            if name in others and not tasks[name].is_finished
+        ]
         if after:
-            yield f"These tasks come after {then}: {listed(after, _TASKS_NAMED)}."
+            yield f"These tasks come after {then}: {format_name_list(after, _TASKS_NAMED)}."
     begun = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED)
     if under_way := [name for name, task in others.items() if task.state in begun and not task.is_finished]:
         yield (
             "These tasks are under way, and are redone if they build on the discarded work: "
-            f"{listed(under_way, _TASKS_NAMED)}."
+            f"{format_name_list(under_way, _TASKS_NAMED)}."
         )
     last = tasks.get(reset.commit.task or "")
     if last and last.merged == reset.commit.id and any(each.tree != reset.commit.tree for each in last.checks or ()):
-        yield f"{reset.commit.id[:SHORT]} lies inside a batch, so its files were not checked without the later tasks."
+        yield (
+            f"{reset.commit.id[:SHORT_COMMIT_DIGITS]} lies inside a batch, "
+            "so its files were not checked without the later tasks."
+        )
 
 
 def _indent_and_truncate(lines: list[str]) -> Iterator[str]:

@@ -12,8 +12,11 @@ from importlib.machinery import PathFinder
 from importlib.util import module_from_spec
 
 
-def _in_workspace(path: str, *, may_be_gone: bool = False) -> str:
-    """The workspace's counterpart of a path in the checkout. An environment, or an ignored folder, has none."""
+def _map_to_workspace(path: str, *, may_be_gone: bool = False) -> str:
+    """Return the workspace's counterpart of a path in the checkout.
+
+    Leave the path of an environment or an ignored folder unchanged.
+    """
     checkout, workspace = os.environ.get("SWOOSH_CHECKOUT"), os.environ.get("SWOOSH_FOLDER")
     if not checkout or not workspace or not os.path.isabs(path):
         return path
@@ -26,23 +29,23 @@ def _in_workspace(path: str, *, may_be_gone: bool = False) -> str:
     return copy if os.path.exists(os.path.dirname(copy) if may_be_gone else copy) else path
 
 
-def _redirect() -> None:
-    sys.path[:] = dict.fromkeys(map(_in_workspace, sys.path))
+def _redirect_imports_to_workspace() -> None:
+    sys.path[:] = dict.fromkeys(map(_map_to_workspace, sys.path))
     for name, module in list(sys.modules.items()):
         if name.startswith("__editable__"):  # the import hook of setuptools
             _redirect_modules(getattr(module, "MAPPING", {}))
             for folders in getattr(module, "NAMESPACES", {}).values():
-                folders[:] = map(_in_workspace, folders)
+                folders[:] = map(_map_to_workspace, folders)
         elif name == "editables.redirector":  # that of hatch and pdm
             _redirect_modules(getattr(getattr(module, "RedirectingFinder", None), "_redirections", {}))
 
 
 def _redirect_modules(paths: dict[str, str]) -> None:
-    paths.update({name: _in_workspace(path, may_be_gone=True) for name, path in paths.items()})
+    paths.update({name: _map_to_workspace(path, may_be_gone=True) for name, path in paths.items()})
 
 
-def _run_hidden_file() -> None:
-    """Python runs only the first file of this name, and the user may have one too."""
+def _run_shadowed_sitecustomize() -> None:
+    """Run the user's own sitecustomize module, if there is one, since Python runs only the first file of this name."""
     here = os.path.realpath(os.path.dirname(__file__))
     spec = PathFinder.find_spec(__name__, [each for each in sys.path if os.path.realpath(each) != here])
     if spec and spec.loader:
@@ -51,5 +54,5 @@ def _run_hidden_file() -> None:
 
 
 if __name__ == "sitecustomize":
-    _redirect()
-    _run_hidden_file()
+    _redirect_imports_to_workspace()
+    _run_shadowed_sitecustomize()

@@ -5,13 +5,21 @@ from math import inf
 import pytest
 
 from cluster.agents.policy.attempts import pool
-from cluster.agents.policy.attempts.availability import Availability
-from cluster.agents.policy.attempts.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
-from cluster.agents.policy.attempts.supervision import Hold
-from cluster.agents.policy.runs import Unavailability
-from cluster.agents.policy.scheduling.routing import Workers, worker_pool
+from cluster.agents.policy.attempts.availability import CommandAvailability
+from cluster.agents.policy.attempts.pool import (
+    AgentSituation,
+    AgentWait,
+    FinishWorking,
+    QuitEarly,
+    StayIdle,
+    TakeTask,
+    WaitForMemory,
+)
+from cluster.agents.policy.attempts.supervision import WorkHold
+from cluster.agents.policy.runs import AgentUnavailability
+from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from swoosh import budgets
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import (
     AgentPause,
     AttemptCause,
@@ -26,19 +34,19 @@ from swoosh.state import (
 
 USUAL, PAUSED, SPENT = TaskRules(), TaskRules(paused=AgentPause(0)), TaskRules(day_budget=Budget(100))
 LOGIN, LIMIT = AttemptCause.LOGIN, AttemptCause.LIMIT
-RUN_SPENT = Hold(AttemptCause.BUDGET, "spent")
+RUN_SPENT = WorkHold(AttemptCause.BUDGET, "spent")
 
 
 def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
-    availability = Availability()
+    availability = CommandAvailability()
     for cause in errors:
-        availability.could_not_run("a", Unavailability(cause, "why"), 0, 0)
-    board = Seen(rules, {"a": BoardTask("Do it", state=state, commit="c" * 40, delay=delay)})
-    snapshot = Snapshot(board, MergeQueue(), usage=budgets.with_use(ProjectUsage(), UsageTotal(Usage(100)), 0))
+        availability.record_unavailable_run("a", AgentUnavailability(cause, "why"), 0, 0)
+    board = BoardSnapshot(rules, {"a": BoardTask("Do it", state=state, commit="c" * 40, delay=delay)})
+    snapshot = FullBoardSnapshot(board, MergeQueue(), usage=budgets.with_use(ProjectUsage(), UsageTotal(Usage(100)), 0))
     how = {"now_ms": 0, "wanted": (), "shortage": None, "once": False, "until_done": False} | how
-    workers = Workers.of({}, 0, worker_pool(()))
-    return pool.decide(
-        Situation(
+    workers = PresentWorkers.from_announced_pools({}, 0, build_own_worker_pool(()))
+    return pool.decide_agent_action(
+        AgentSituation(
             snapshot=snapshot, workers=workers, availability=availability, agents=1, candidates=board.ready, **how
         )
     )
@@ -47,19 +55,22 @@ def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
 @pytest.mark.parametrize(
     ("situation", "expected"),
     [
-        ({}, Take(["a"])),
-        ({"no_room": "full", "once": True}, Queue("full")),
-        ({"run_hold": RUN_SPENT, "now_ms": budgets.DAY_MS}, Wait(AttemptCause.BUDGET, "spent", inf)),
-        ({"run_hold": RUN_SPENT, "until_done": True}, Finish(hold=RUN_SPENT)),
-        ({"errors": [LIMIT], "now_ms": 10_000}, Take(["a"])),
-        ({"state": "STUCK", "errors": [LIMIT], "once": True}, Idle()),
-        ({"state": "CLAIMED", "until_done": True}, Idle()),
-        ({"state": "STUCK", "until_done": True}, Finish()),
-        ({"state": "STUCK", "until_done": True, "rules": SPENT}, Finish()),
-        ({"state": "STUCK", "until_done": True, "wanted": ["a"]}, Idle()),
-        ({"state": "ACCEPTED", "delay": "no remote", "until_done": True}, Finish(pool.DELAYED_MERGE_SECONDS)),
-        ({"errors": [LIMIT], "once": True}, Quit(LIMIT, "why")),
-        ({"errors": [LOGIN] * 3, "until_done": True}, Quit(LOGIN, "why")),
+        ({}, TakeTask(["a"])),
+        ({"no_room": "full", "once": True}, WaitForMemory("full")),
+        ({"run_hold": RUN_SPENT, "now_ms": budgets.DAY_MS}, AgentWait(AttemptCause.BUDGET, "spent", inf)),
+        ({"run_hold": RUN_SPENT, "until_done": True}, FinishWorking(hold=RUN_SPENT)),
+        ({"errors": [LIMIT], "now_ms": 10_000}, TakeTask(["a"])),
+        ({"state": "STUCK", "errors": [LIMIT], "once": True}, StayIdle()),
+        ({"state": "CLAIMED", "until_done": True}, StayIdle()),
+        ({"state": "STUCK", "until_done": True}, FinishWorking()),
+        ({"state": "STUCK", "until_done": True, "rules": SPENT}, FinishWorking()),
+        ({"state": "STUCK", "until_done": True, "wanted": ["a"]}, StayIdle()),
+        (
+            {"state": "ACCEPTED", "delay": "no remote", "until_done": True},
+            FinishWorking(pool.DELAYED_MERGE_WAIT_SECONDS),
+        ),
+        ({"errors": [LIMIT], "once": True}, QuitEarly(LIMIT, "why")),
+        ({"errors": [LOGIN] * 3, "until_done": True}, QuitEarly(LOGIN, "why")),
     ],
 )
 def test_decisions(situation, expected):
@@ -71,14 +82,14 @@ def test_decisions(situation, expected):
     [
         ({"rules": PAUSED, "shortage": "full", "until_done": True}, "pause", inf),
         ({"rules": SPENT, "state": "ACCEPTED", "until_done": True}, "budget", 86_400),
-        ({"shortage": "full", "errors": [LIMIT]}, "machine", pool.SHORTAGE_SECONDS),
+        ({"shortage": "full", "errors": [LIMIT]}, "machine", pool.SHORTAGE_RECHECK_SECONDS),
         ({"errors": [LOGIN] * 3}, "login", 40),
         ({"errors": [LIMIT] * 20, "until_done": True}, "limit", 1_800),
     ],
 )
 def test_why_and_how_long_an_agent_waits(situation, cause, seconds):
     wait = decide(**situation)
-    assert isinstance(wait, Wait) and (wait.cause, wait.seconds) == (cause, seconds)
+    assert isinstance(wait, AgentWait) and (wait.cause, wait.seconds) == (cause, seconds)
 
 
 def test_an_agent_that_finishes_because_of_the_budget_says_so():
@@ -86,5 +97,5 @@ def test_an_agent_that_finishes_because_of_the_budget_says_so():
 
 
 def test_a_wait_is_news_by_its_cause_and_not_by_its_words():
-    assert decide(shortage="3 MB are free").continues(decide(shortage="4 MB are free"))
-    assert not decide(errors=[LIMIT] * 2).continues(decide(errors=[LIMIT]))
+    assert decide(shortage="3 MB are free").is_same_wait_as(decide(shortage="4 MB are free"))
+    assert not decide(errors=[LIMIT] * 2).is_same_wait_as(decide(errors=[LIMIT]))

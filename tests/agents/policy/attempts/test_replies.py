@@ -5,15 +5,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.agents.policy.attempts.replies import (
-    Approval,
-    Complete,
-    GivingUp,
-    Question,
-    Rejection,
-    signal_in,
+    CompleteSignal,
+    GivingUpSignal,
+    QuestionSignal,
+    ReviewerApproval,
+    ReviewerRejection,
+    parse_agent_signal,
+    parse_commit_subject,
+    parse_review_verdict,
     sounds_like_a_verdict,
-    subject_in,
-    verdict_in,
 )
 
 
@@ -37,7 +37,7 @@ from cluster.agents.policy.attempts.replies import (
     ],
 )
 def test_approvals(reply):
-    assert verdict_in(reply) == Approval()
+    assert parse_review_verdict(reply) == ReviewerApproval()
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_approvals(reply):
     ],
 )
 def test_rejections(reply, reason):
-    assert verdict_in(reply) == Rejection(reason)
+    assert parse_review_verdict(reply) == ReviewerRejection(reason)
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_rejections(reply, reason):
     ],
 )
 def test_no_verdict(reply):
-    assert verdict_in(reply) is None
+    assert parse_review_verdict(reply) is None
 
 
 LINES = st.lists(st.sampled_from(["APPROVE", "**APPROVED**", "- APPROVED", "Verdict: APPROVE", "PENDING", "", "text"]))
@@ -105,36 +105,36 @@ LINES = st.lists(st.sampled_from(["APPROVE", "**APPROVED**", "- APPROVED", "Verd
 
 @given(LINES, st.sampled_from(["REJECT", "REJECT: no", "**REJECTED**", "So I REJECT it.", "Rejected: no"]), LINES)
 def test_a_reply_with_a_rejection_never_approves(before, rejection, after):
-    assert verdict_in("\n".join([*before, rejection, *after])) != Approval()
+    assert parse_review_verdict("\n".join([*before, rejection, *after])) != ReviewerApproval()
 
 
 @pytest.mark.parametrize(
     ("reply", "signal"),
     [
-        ("GIVING UP: the page is gone", GivingUp("the page is gone")),
-        ("**GIVING UP**, the page is gone", GivingUp("the page is gone")),
-        ("GIVING UP: no lexer\nNEEDS: `lexer`, tokens-2", GivingUp("no lexer", ("lexer", "tokens-2"))),
-        ("NEEDS: lexer\nGIVING UP: no lexer", GivingUp("no lexer", ("lexer",))),
-        ("I looked.\n**QUESTION:** Which one?\n- TOML\n- YAML", Question("Which one?\n- TOML\n- YAML")),
-        ("GIVING UP: unclear\nQUESTION: Which one?", Question("Which one?")),
-        ("All is there.\nCOMPLETE\n", Complete()),
-        ("GIVING UP: the state is never\nCOMPLETE", GivingUp("the state is never\nCOMPLETE")),
-        ("\x1b[1mGIVING UP:\x1b[0m no lexer", GivingUp("no lexer")),
+        ("GIVING UP: the page is gone", GivingUpSignal("the page is gone")),
+        ("**GIVING UP**, the page is gone", GivingUpSignal("the page is gone")),
+        ("GIVING UP: no lexer\nNEEDS: `lexer`, tokens-2", GivingUpSignal("no lexer", ("lexer", "tokens-2"))),
+        ("NEEDS: lexer\nGIVING UP: no lexer", GivingUpSignal("no lexer", ("lexer",))),
+        ("I looked.\n**QUESTION:** Which one?\n- TOML\n- YAML", QuestionSignal("Which one?\n- TOML\n- YAML")),
+        ("GIVING UP: unclear\nQUESTION: Which one?", QuestionSignal("Which one?")),
+        ("All is there.\nCOMPLETE\n", CompleteSignal()),
+        ("GIVING UP: the state is never\nCOMPLETE", GivingUpSignal("the state is never\nCOMPLETE")),
+        ("\x1b[1mGIVING UP:\x1b[0m no lexer", GivingUpSignal("no lexer")),
         ("COMPLETE the form first", None),
-        ("Half is done.\n```\nGIVING UP: no lexer\n```\n", GivingUp("no lexer")),
-        ("Half is done.\n- GIVING UP: no lexer\nNEEDS: lexer", GivingUp("no lexer", ("lexer",))),
-        ("> GIVING UP: no lexer\n", GivingUp("no lexer")),
+        ("Half is done.\n```\nGIVING UP: no lexer\n```\n", GivingUpSignal("no lexer")),
+        ("Half is done.\n- GIVING UP: no lexer\nNEEDS: lexer", GivingUpSignal("no lexer", ("lexer",))),
+        ("> GIVING UP: no lexer\n", GivingUpSignal("no lexer")),
         ("The log said:\n> GIVING UP: no retries left\nThat is fixed.", None),
         ("New states:\n- GIVING UP\n- DONE", None),
         ("`GIVING UP` is now printed after the last retry.", None),
         ("Done.\nQUESTION: none\n**GIVING UP:** N/A", None),
-        ("QUESTION: None of them fits. Which one?", Question("None of them fits. Which one?")),
+        ("QUESTION: None of them fits. Which one?", QuestionSignal("None of them fits. Which one?")),
         ("- QUESTION: a label of the form", None),
         ("The template:\n```\nQUESTION: {text}\nGIVING UP: never\n```\nDone.", None),
     ],
 )
 def test_signals(reply, signal):
-    assert signal_in(reply) == signal
+    assert parse_agent_signal(reply) == signal
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,11 @@ def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, e
 def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
     reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"
-    assert (verdict_in(reply), signal_in(reply), sounds_like_a_verdict(reply)) == (Rejection("no"), None, True)
+    assert (parse_review_verdict(reply), parse_agent_signal(reply), sounds_like_a_verdict(reply)) == (
+        ReviewerRejection("no"),
+        None,
+        True,
+    )
 
 
 @pytest.mark.parametrize(
@@ -168,4 +172,4 @@ def test_a_long_reply_is_read_in_linear_time(piece):
     ],
 )
 def test_a_commit_subject(reply, subject):
-    assert subject_in(reply) == subject
+    assert parse_commit_subject(reply) == subject

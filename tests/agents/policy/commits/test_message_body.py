@@ -4,21 +4,24 @@ import re
 
 import pytest
 
-from cluster.agents.policy.commits.change_trailer import changes_named
-from cluster.agents.policy.commits.message_body import CHARS_MAX, WIDTH, commit_body
-from cluster.agents.policy.inert_text import BREAK
-from cluster.agents.policy.submissions.gate_rules import is_fit_message, title_message
+from cluster.agents.policy.commits.change_trailer import parse_change_trailers
+from cluster.agents.policy.commits.message_body import BODY_LINE_WIDTH, BODY_TEXT_CHARS_MAX, format_commit_body
+from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
+from cluster.agents.policy.submissions.gate_rules import build_gate_commit_message, is_acceptable_commit_message
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 
 
 def test_a_message_says_what_was_asked_and_what_was_done():
-    body = commit_body("## Why\n\nOslo needs two.", "I changed it.\n\n---\n\n- Old clients will break.")
-    assert title_message("Change the value", "one", body) == (
+    body = format_commit_body("## Why\n\nOslo needs two.", "I changed it.\n\n---\n\n- Old clients will break.")
+    assert build_gate_commit_message("Change the value", "one", body) == (
         "Change the value\n\nWhat was asked:\nWhy\n\nOslo needs two.\n\n"
         "What the agent reported:\nI changed it.\n\n- Old clients will break.\n\nTask: one\n"
     )
-    assert title_message("Change the value", "one", commit_body("", " \n")) == "Change the value\n\nTask: one\n"
+    assert (
+        build_gate_commit_message("Change the value", "one", format_commit_body("", " \n"))
+        == "Change the value\n\nTask: one\n"
+    )
 
 
 @pytest.mark.parametrize(
@@ -29,12 +32,14 @@ def test_a_message_says_what_was_asked_and_what_was_done():
     ],
 )
 def test_no_text_becomes_active_wherever_its_line_is_wrapped(text):
-    for before in ("", "Done.\n\n", *("x" * size + " " for size in range(WIDTH - 12, WIDTH, 3))):
-        message = title_message("Title", "one", commit_body("", before + text))
-        assert is_fit_message(message.replace(BREAK, "~"), "one") and not changes_named(message)
+    for before in ("", "Done.\n\n", *("x" * size + " " for size in range(BODY_LINE_WIDTH - 12, BODY_LINE_WIDTH, 3))):
+        message = build_gate_commit_message("Title", "one", format_commit_body("", before + text))
+        assert is_acceptable_commit_message(
+            message.replace(ZERO_WIDTH_SPACE, "~"), "one"
+        ) and not parse_change_trailers(message)
         assert not re.search(rf"Fixes\W+12|@grace|\[skip ci|^/merge|^Co-authored|{KEY}", message, re.MULTILINE)
 
 
 def test_a_long_text_is_cut_and_leaves_no_part_of_a_secret():
-    body = commit_body("word " * (CHARS_MAX // 5 - 2) + KEY + " more" * 500, "")
-    assert body.endswith("…") and KEY[:8] not in body and max(map(len, body.splitlines())) <= WIDTH
+    body = format_commit_body("word " * (BODY_TEXT_CHARS_MAX // 5 - 2) + KEY + " more" * 500, "")
+    assert body.endswith("…") and KEY[:8] not in body and max(map(len, body.splitlines())) <= BODY_LINE_WIDTH

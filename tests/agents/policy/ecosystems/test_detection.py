@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from cluster.agents.policy.ecosystems.detection import is_read, usual_checks
+from cluster.agents.policy.ecosystems.detection import detect_check_commands, is_content_needed
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.ecosystems.python import POETRY
-from cluster.agents.policy.ecosystems.setups import known_setup
+from cluster.agents.policy.ecosystems.setups import recognize_setup_command
 
 JEST = json.dumps({"scripts": {"test": "jest"}, "devDependencies": {"jest": "30"}})
 PLACEHOLDER = json.dumps({"scripts": {"test": 'echo "Error: no test specified" && exit 1'}})
@@ -19,8 +19,8 @@ IN_VENV = ".venv/bin/python -m pytest"
 
 def all_found_in(files, missing=()):
     paths = {*files, *(path.split("/")[0] for path in files)}
-    contents = {name: text for name, text in files.items() if is_read(name)}
-    return usual_checks(ProjectFiles(paths, contents), lambda program: program not in missing)
+    contents = {name: text for name, text in files.items() if is_content_needed(name)}
+    return detect_check_commands(ProjectFiles(paths, contents), lambda program: program not in missing)
 
 
 def found_in(files, missing=()):
@@ -68,12 +68,12 @@ def found_in(files, missing=()):
 def test_a_check_is_found_with_the_setup_that_it_needs(files, command, setup):
     found = found_in(files)
     assert found.command.startswith(command) and found.source in files
-    assert (setup in found.setup and known_setup(found.setup)) if setup else found.setup is None
+    assert (setup in found.setup and recognize_setup_command(found.setup)) if setup else found.setup is None
 
 
 def test_a_target_gets_the_setup_of_each_language():
     files = {"Makefile": "test:\n\tuv run pytest\n\tnpm test\n", "uv.lock": "", "package-lock.json": ""}
-    assert known_setup(found_in(files).setup).folders == ["node_modules", ".venv"]
+    assert recognize_setup_command(found_in(files).setup).install_folders == ["node_modules", ".venv"]
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_python_without_a_lock_file_has_several_ways():
     ],
 )
 def test_a_setup_of_the_user_or_of_an_earlier_version_is_not_taken_for_a_known_one(command):
-    assert known_setup(command) is None
+    assert recognize_setup_command(command) is None
 
 
 @pytest.mark.parametrize(

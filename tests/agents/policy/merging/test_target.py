@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.agents.policy.commits.model import Commit, Committer
-from cluster.agents.policy.merging.target import Drift, Remedy, find_checked_merge, foreign_commits, remedy
+from cluster.agents.policy.commits.model import CommitterKind, HistoryCommit
+from cluster.agents.policy.merging.target import (
+    BranchDrift,
+    DriftRemedy,
+    choose_drift_remedy,
+    find_checked_merge,
+    find_foreign_commits,
+)
 from swoosh.state import BoardTask, Check
 
 PASSED, FAILED = Check(2, "batch", "tree-b", "", "passed"), Check(1, "batch", "tree-a", "", "failed")
 TASK = BoardTask("A", state="ACCEPTED", commit="work", checks=(FAILED, PASSED))
 
 
-def merge(name, tree, second="work", committer=Committer.MERGER):
-    return Commit(f"merge-{name}", tree, ("tip", second), f"Merge task {name}\n\nTask: {name}\n", committer)
+def merge(name, tree, second="work", committer=CommitterKind.MERGER):
+    return HistoryCommit(f"merge-{name}", tree, ("tip", second), f"Merge task {name}\n\nTask: {name}\n", committer)
 
 
 def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree():
@@ -26,7 +32,7 @@ def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree()
         [merge("a", "tree-a")],
         [merge("b", "tree-b", "other"), merge("a", "tree-c")],
         [merge("a", "tree-b", "earlier work")],
-        [merge("a", "tree-b", committer=Committer.PERSON)],
+        [merge("a", "tree-b", committer=CommitterKind.PERSON)],
     ],
     ids=["its tree has failed", "the checked tree lies before it", "another submission", "merged by hand"],
 )
@@ -35,14 +41,21 @@ def test_being_on_the_target_is_not_enough(commits):
 
 
 def test_commits_of_others_and_unchecked_ones_are_foreign_whatever_they_call_themselves():
-    own, by_hand, unchecked = merge("a", "tree-b"), merge("b", "x", committer=Committer.PERSON), merge("c", "tree-c")
-    assert foreign_commits([by_hand, own, unchecked], {"tree-b"}) == [by_hand, unchecked]
+    own, by_hand, unchecked = (
+        merge("a", "tree-b"),
+        merge("b", "x", committer=CommitterKind.PERSON),
+        merge("c", "tree-c"),
+    )
+    assert find_foreign_commits([by_hand, own, unchecked], {"tree-b"}) == [by_hand, unchecked]
 
 
 def test_only_a_trailer_names_a_task():
-    assert Commit("id", "tree", (), "Task: a\n\nNo trailer", Committer.MERGER).task is None
+    assert HistoryCommit("id", "tree", (), "Task: a\n\nNo trailer", CommitterKind.MERGER).task is None
 
 
 def test_only_lost_merges_are_restored():
-    assert [remedy(drift, []) for drift in Drift] == [Remedy.RECORD] * 3
-    assert (remedy(Drift.REWOUND, ["a"]), remedy(Drift.DIVERGED, ["a"])) == (Remedy.FAST_FORWARD, Remedy.MERGE)
+    assert [choose_drift_remedy(drift, []) for drift in BranchDrift] == [DriftRemedy.RECORD] * 3
+    assert (choose_drift_remedy(BranchDrift.REWOUND, ["a"]), choose_drift_remedy(BranchDrift.DIVERGED, ["a"])) == (
+        DriftRemedy.FAST_FORWARD,
+        DriftRemedy.MERGE,
+    )

@@ -4,16 +4,22 @@ import json
 
 import pytest
 
-from cluster.agents.plans.proposal_notation import from_checklist, to_checklist
+from cluster.agents.plans.proposal_notation import format_proposal_checklist, parse_proposal_checklist
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.agents.policy.plans.proposal_text import proposal_text
-from cluster.agents.policy.plans.proposals import EXAMPLE, FILE_BYTES_MAX, as_written, faults, read_proposal
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.plans.proposal_text import format_proposal
+from cluster.agents.policy.plans.proposals import (
+    EXAMPLE_PROPOSED_TASK,
+    PROPOSAL_FILE_BYTES_MAX,
+    find_proposal_errors,
+    format_proposal_json,
+    read_proposal,
+)
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.fields import check_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
 from tests.helpers.secrets import A20
 
-BOARD = Seen(TaskRules(), {"lexer": BoardTask("Lexer")})
+BOARD = BoardSnapshot(TaskRules(), {"lexer": BoardTask("Lexer")})
 SECRET = f"ghp_{A20}{A20[:16]}"
 
 
@@ -36,7 +42,7 @@ def test_a_valid_proposal_is_tidied_and_gets_its_criteria_into_the_text():
 
 
 def test_the_example_in_the_prompt_is_valid():
-    assert read(EXAMPLE, task(*EXAMPLE["after"])).faults == []
+    assert read(EXAMPLE_PROPOSED_TASK, task(*EXAMPLE_PROPOSED_TASK["after"])).faults == []
 
 
 @pytest.mark.parametrize(
@@ -46,7 +52,7 @@ def test_the_example_in_the_prompt_is_valid():
         (b'{"tasks": [\n{"id": }]}', "cannot be read: line 2"),
         (b"\xff", "is not UTF-8"),
         (b"[" * 100_000, "cannot be read"),
-        (b" " * (FILE_BYTES_MAX + 1), "shorten the texts"),
+        (b" " * (PROPOSAL_FILE_BYTES_MAX + 1), "shorten the texts"),
         (b'{"plan": []}', "one object with a list of tasks"),
         (b'{"tasks": []}', "the plan has no task"),
         (b'[{"id": "a", "title": "A", "depends_on": []}]', "task number 1: Object contains unknown field `depends_on`"),
@@ -95,18 +101,18 @@ def test_a_proposal_comes_back_unchanged_from_a_prompt_and_from_an_editor():
     text = "First line.\n\n- [ ] no task\n\n```\n{#code} after: x\n```"
     first = task("a", text=text, after=["lexer"], priority=1, labels=["rust"], files=["my file.py", "src/"])
     tasks, found = read(first, task("b", title="Use {braces} #1", after=["a"]), labels=[("rust",)])
-    assert read_proposal(as_written(tasks).encode(), BOARD, [("rust",)]) == (tasks, found) == (tasks, [])
-    assert from_checklist(to_checklist(tasks), BOARD) == ((tasks, []), [])
+    assert read_proposal(format_proposal_json(tasks).encode(), BOARD, [("rust",)]) == (tasks, found) == (tasks, [])
+    assert parse_proposal_checklist(format_proposal_checklist(tasks), BOARD) == ((tasks, []), [])
 
 
 def test_a_fault_in_an_edit_has_its_line_and_a_person_needs_no_criteria():
-    text = to_checklist([ProposedTask("a", "A"), ProposedTask("b", "B", after=("a",))])
+    text = format_proposal_checklist([ProposedTask("a", "A"), ProposedTask("b", "B", after=("a",))])
     lines = [line for line in text.splitlines() if "{#a" not in line]
-    (fault,) = from_checklist("\n".join(lines), BOARD)[0].faults
+    (fault,) = parse_proposal_checklist("\n".join(lines), BOARD)[0].faults
     number = next(number for number, line in enumerate(lines, 1) if "{#b" in line)
     assert fault.startswith(f"plan.md:{number}: b waits for a, which is neither")
-    assert from_checklist(text.replace("[ ]", "[x]", 1), BOARD)[0] == ((ProposedTask("b", "B"),), [])
-    assert from_checklist("", BOARD)[0].faults
+    assert parse_proposal_checklist(text.replace("[ ]", "[x]", 1), BOARD)[0] == ((ProposedTask("b", "B"),), [])
+    assert parse_proposal_checklist("", BOARD)[0].faults
 
 
 def test_the_terminal_gets_a_list_and_layers():
@@ -115,8 +121,8 @@ def test_the_terminal_gets_a_list_and_layers():
         ProposedTask("api", "Serve it", "Why.\n\nHow \x1b[8m.", ("lexer",), 0, ("rust",), ("api.rs",)),
         ProposedTask("ui", "Show it"),
     ]
-    assert faults(tasks, BOARD) == []
-    assert proposal_text(tasks).splitlines() == [
+    assert find_proposal_errors(tasks, BOARD) == []
+    assert format_proposal(tasks).splitlines() == [
         " 1. docs: Describe it",
         "    after: api, ui",
         "",
@@ -139,16 +145,20 @@ def test_the_terminal_gets_a_list_and_layers():
 
 
 def test_the_id_of_a_goal_depends_on_its_whole_text_alone():
-    goal = NewGoal.of("# Let readers search all of their notes\r\n\r\nBy title.\n")
+    goal = NewGoal.from_text("# Let readers search all of their notes\r\n\r\nBy title.\n")
     assert (goal.title, goal.text) == ("Let readers search all of their notes", "By title.")
     assert goal.id.startswith("let-readers-search-all-of-") and len(goal.id) == 30
-    assert goal.id == NewGoal.of(f"{goal.title}\n\nBy title.", auto_accept=True).id != NewGoal.of(goal.title).id
+    assert (
+        goal.id
+        == NewGoal.from_text(f"{goal.title}\n\nBy title.", auto_accept=True).id
+        != NewGoal.from_text(goal.title).id
+    )
     for text in ("検索", "x" * 300, "a " * 300, "#"):
-        check_ids("id", NewGoal.of(text).id)
-    assert NewGoal.of("a " * 300).text == ("a " * 300).strip()
+        check_ids("id", NewGoal.from_text(text).id)
+    assert NewGoal.from_text("a " * 300).text == ("a " * 300).strip()
 
 
 @pytest.mark.parametrize(("text", "why"), [(" \n", "empty"), ("x" * 70_000, "commit the text")], ids=range(2))
 def test_a_goal_that_the_board_cannot_take_is_refused(text, why):
     with pytest.raises(ValueError, match=why):
-        NewGoal.of(text)
+        NewGoal.from_text(text)

@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.agents.policy.plans.model import ItemGroup, ItemState, PlanError
-from cluster.agents.policy.plans.sync import Change, Checkout, follow, only_add
-from cluster.agents.policy.plans.sync_steps import closing_circles, in_steps, new_orders
+from cluster.agents.policy.plans.sync import PlanCheckout, SyncChangeKind, decide_add_only_sync, decide_plan_sync
+from cluster.agents.policy.plans.sync_steps import assign_order_values, build_sync_steps, find_cycle_closing_edges
 from swoosh import canonical, limits
-from swoosh.state import ORDER_STEP
-from swoosh.task_ids import task_id
+from swoosh.state import TASK_ORDER_SPACING
+from swoosh.task_ids import derive_task_id
 from tests.helpers.plan_sync import DONE, Desk, desk, empty, item, plan_of
 from tests.helpers.transcripts import GITHUB_TOKEN
 
@@ -53,8 +53,10 @@ def test_an_edit_stays_until_the_file_changes_the_same_field(desk):
 def test_a_reworded_item_stays_its_task(desk):
     desk.sync("Write the parsr", item("Describe it", "write-the-parsr"))
     for title in ("Write the parser", "Write the parser for TOML"):
-        sync = desk.sync(title, item("Describe it", task_id(title)))
-        assert sync.changes[Change.CHANGED] == ["write-the-parsr"] and desk.tasks["write-the-parsr"].title == title
+        sync = desk.sync(title, item("Describe it", derive_task_id(title)))
+        assert (
+            sync.changes[SyncChangeKind.CHANGED] == ["write-the-parsr"] and desk.tasks["write-the-parsr"].title == title
+        )
     desk.sync("Write the parser for TOML", "Write the parsr", "Describe it")
     assert list(desk.states) == ["write-the-parsr", "describe-it", "write-the-parsr-2"]
 
@@ -70,7 +72,7 @@ def test_a_reworded_item_stays_its_task(desk):
 def test_what_is_not_clearly_a_rewording_is_another_task(desk, old, new):
     desk.sync(*old)
     sync = desk.sync(*new)
-    assert (len(sync.changes[Change.DROPPED]), len(sync.changes[Change.ADDED])) == (len(old), len(new))
+    assert (len(sync.changes[SyncChangeKind.DROPPED]), len(sync.changes[SyncChangeKind.ADDED])) == (len(old), len(new))
 
 
 def test_merged_work_is_not_repeated_for_a_typo_nor_taken_for_new_work(desk):
@@ -78,7 +80,7 @@ def test_merged_work_is_not_repeated_for_a_typo_nor_taken_for_new_work(desk):
     desk.merge("write-the-parsr")
     desk.merge("read-json-files")
     sync = desk.sync("Write the parser", "Read JSON files with comments")
-    assert sync.changes[Change.ADDED] == ["read-json-files-with-comments"]
+    assert sync.changes[SyncChangeKind.ADDED] == ["read-json-files-with-comments"]
     assert "write-the-parsr has another title in PLAN.md, but is merged already" in sync.notices[0].text
 
 
@@ -88,7 +90,7 @@ def test_a_renumbered_list_keeps_its_tasks(desk):
 
     desk.sync(*numbered("Cart", "Checkout"))
     desk.merge("t1")
-    assert desk.sync(*numbered("Cart", "Prices", "Checkout")).changes[Change.ADDED] == ["t2-2"]
+    assert desk.sync(*numbered("Cart", "Prices", "Checkout")).changes[SyncChangeKind.ADDED] == ["t2-2"]
     assert (desk.tasks["t2"].title, desk.tasks["t2"].after) == ("Checkout", ("t2-2",))
     sync = desk.sync(*numbered("Checkout"))
     assert not sync.notices and desk.states == {"t1": "MERGED", "t2": "OPEN", "t2-2": "DROPPED"}
@@ -98,7 +100,7 @@ def test_another_id_has_finished_work_done_again(desk):
     desk.sync("Update")
     desk.merge("update")
     assert "already on the board: update (MERGED)" in desk.sync("Update").remarks[0]
-    assert desk.sync(item("Update", id="again")).changes[Change.ADDED] == ["again"]
+    assert desk.sync(item("Update", id="again")).changes[SyncChangeKind.ADDED] == ["again"]
 
 
 @pytest.mark.parametrize(
@@ -141,13 +143,13 @@ def test_what_an_agent_needs_stays_unless_the_plan_says_the_opposite(desk):
 
 
 def test_tasks_that_follow_no_file_are_adopted_but_never_dropped_unseen(desk):
-    for step in only_add([plan_of(["Old form", "Ticked", "Removed", "Add a licence"])], desk.tasks).steps:
+    for step in decide_add_only_sync([plan_of(["Old form", "Ticked", "Removed", "Add a licence"])], desk.tasks).steps:
         desk.take(step)
     sync = desk.sync(item("New form", id="t001", former_id="old-form"), item("Ticked", state=DONE), "Add a license")
-    assert set(desk.states.values()) == {"OPEN"} and sync.changes[Change.ADDED] == ["add-a-license"]
+    assert set(desk.states.values()) == {"OPEN"} and sync.changes[SyncChangeKind.ADDED] == ["add-a-license"]
     assert desk.tasks["old-form"].title == "New form"
     assert "add-a-license looks like add-a-licence" in sync.remarks[0] and ": ticked." in sync.remarks[1]
-    assert desk.sync("Add a license").changes[Change.DROPPED] == ["old-form"]
+    assert desk.sync("Add a license").changes[SyncChangeKind.DROPPED] == ["old-form"]
 
 
 def test_another_plan_takes_nothing_from_the_first(desk):
@@ -160,16 +162,16 @@ def test_another_plan_takes_nothing_from_the_first(desk):
 def test_an_item_that_is_reworded_while_its_file_is_renamed_stays_its_task(desk):
     desk.sync("Otter", "Heron", item("Paint it red", id="paint"))
     sync = desk.sync("Otter", "Heron", item("Use blue", id="paint"), file="NEXT.md")
-    assert not sync.changes[Change.ADDED] and desk.tasks["paint"].title == "Use blue"
+    assert not sync.changes[SyncChangeKind.ADDED] and desk.tasks["paint"].title == "Use blue"
 
 
 def test_a_file_that_has_lost_its_end_drops_nothing_until_it_is_confirmed(desk):
     desk.sync("A", "B", "C", "D")
     (notice,) = desk.sync("A", "B", unconfirmed=["PLAN.md"]).notices
     assert "may be cut off" in notice.text and set(desk.states.values()) == {"OPEN"}
-    assert desk.decide("A", "B", "C", unconfirmed=["PLAN.md"]).changes[Change.DROPPED] == ["d"]
-    assert desk.decide("A", "D", unconfirmed=["PLAN.md"]).changes[Change.DROPPED] == ["b", "c"]
-    assert desk.sync("A", "B").changes[Change.DROPPED] == ["c", "d"]
+    assert desk.decide("A", "B", "C", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["d"]
+    assert desk.decide("A", "D", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["b", "c"]
+    assert desk.sync("A", "B").changes[SyncChangeKind.DROPPED] == ["c", "d"]
 
 
 def test_an_older_copy_changes_only_what_its_user_changes(desk):
@@ -194,20 +196,20 @@ def test_a_secret_is_refused_before_it_can_quarantine_the_project(desk):
 
 def test_moving_one_item_revises_one_task(desk):
     desk.sync(*"ABCDEF")
-    assert desk.sync(*"FABCDE").changes[Change.MOVED] == ["f"]
-    assert desk.sync(*"FBCDAE").changes[Change.MOVED] == ["a"]
+    assert desk.sync(*"FABCDE").changes[SyncChangeKind.MOVED] == ["f"]
+    assert desk.sync(*"FBCDAE").changes[SyncChangeKind.MOVED] == ["a"]
 
 
-@given(st.lists(st.none() | st.integers(1, 6) | st.integers(1, 4 * ORDER_STEP), max_size=12))
+@given(st.lists(st.none() | st.integers(1, 6) | st.integers(1, 4 * TASK_ORDER_SPACING), max_size=12))
 def test_there_is_always_room_for_the_order(places):
     names, old = [str(each) for each in range(len(places))], {str(n): at for n, at in enumerate(places) if at}
-    orders = old | new_orders(names, old, ORDER_STEP)
+    orders = old | assign_order_values(names, old, TASK_ORDER_SPACING)
     assert all(low < high for low, high in pairwise([0, *(orders[name] for name in names)]))
 
 
 def test_only_the_dependency_that_closes_a_circle_is_left_out():
     graph = {"a": ["b"], "b": ["c"], "c": ["a"], "d": ["a"]}
-    assert closing_circles(graph, [("d", "a"), ("b", "c"), ("c", "a")]) == {("c", "a")}
+    assert find_cycle_closing_edges(graph, [("d", "a"), ("b", "c"), ("c", "a")]) == {("c", "a")}
 
 
 def test_a_long_plan_comes_in_requests_that_fit_and_behind_what_it_waits_for():
@@ -215,7 +217,7 @@ def test_a_long_plan_comes_in_requests_that_fit_and_behind_what_it_waits_for():
     phase = [{"id": f"p{n}", "title": "P"} for n in range(limits.DEPENDENCIES_MAX)]
     last = {"id": "t400", "title": "T", "after": [each["id"] for each in phase]}
     added = set()
-    for step in in_steps([*chain, last, *phase]):
+    for step in build_sync_steps([*chain, last, *phase]):
         request = {"inputs": {"tasks": step.tasks}, **dict.fromkeys("abcdefghijklmnopqrst", "envelope")}
         canonical.check(request)
         assert len(canonical.encode(request)) < limits.BODY_BYTES_MAX
@@ -309,9 +311,9 @@ def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(desk):
     items = item("Test"), item("Code", "test"), item("Docs", "test", "code")
     desk.sync(*items)
     plan = replace(plan_of(items), groups=(ItemGroup(("test", "code"), ("test",)),))
-    sync = follow([plan], desk.tasks, Checkout(desk.name, desk.before))
+    sync = decide_plan_sync([plan], desk.tasks, PlanCheckout(desk.name, desk.before))
     for step in sync.steps:
         desk.take(step)
     assert desk.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
     assert (desk.tasks["code"].title, desk.tasks["docs"].after) == ("Code, with its tests", ("code",))
-    assert not follow([plan], desk.tasks, Checkout(desk.name, sync.versions)).steps
+    assert not decide_plan_sync([plan], desk.tasks, PlanCheckout(desk.name, sync.versions)).steps

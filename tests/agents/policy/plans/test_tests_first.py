@@ -4,8 +4,8 @@ import pytest
 
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.model import PlanError
-from cluster.agents.policy.plans.summary import how_read
-from cluster.agents.policy.plans.sync import only_add
+from cluster.agents.policy.plans.summary import describe_parsed_plan
+from cluster.agents.policy.plans.sync import decide_add_only_sync
 from swoosh.state import BoardTask
 
 STORIES = """\
@@ -47,7 +47,7 @@ PHASES = """\
 
 
 def added(text, board=None):
-    sync = only_add([parse_plan(text, "tasks.md")], board or {})
+    sync = decide_add_only_sync([parse_plan(text, "tasks.md")], board or {})
     return {task["id"]: task for step in sync.steps for task in step.tasks}
 
 
@@ -70,7 +70,7 @@ def test_a_story_is_one_task_with_all_that_its_items_say():
     assert story["acceptance"] == "(make visit) && (make a || make b)"
     assert story["text"].index("## Journey test") < story["text"].index("## Lend books")
     assert story["text"].count("Readers take books home.") == 1
-    told = "\n".join(how_read(parse_plan(STORIES, "tasks.md")))
+    told = "\n".join(describe_parsed_plan(parse_plan(STORIES, "tasks.md")))
     assert "6 tasks" in told and "the one task t005 does t002, t003, t004, t005" in told and "not open" not in told
 
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from cluster.agents.plans import reading
 from cluster.agents.plans.reading import parse_plan, read_plan
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem
-from cluster.agents.policy.plans.validation import validate
+from cluster.agents.policy.plans.validation import validate_plans
 
 TASK = "---\nid: a\ntitle: One\nstatus: To Do\n"
 ISSUE = '{"id": "a", "title": "One"}\n'
@@ -59,13 +59,13 @@ def plan_of(*items):
 )
 def test_a_wrong_plan_is_refused_with_line_and_cause(text, line, cause):
     with pytest.raises(PlanError) as refusal:
-        validate([parse_plan(text, "plan")])
+        validate_plans([parse_plan(text, "plan")])
     assert (refusal.value.file, refusal.value.line) == ("plan", line)
     assert cause in refusal.value.cause
 
 
 def test_a_file_that_cannot_be_read_is_refused(tmp_path, monkeypatch):
-    monkeypatch.setattr(reading, "BYTES_MAX", 1 << 20)
+    monkeypatch.setattr(reading, "PLAN_BYTES_MAX", 1 << 20)
     for folder in ("empty", "cut", "many"):
         (tmp_path / folder).mkdir()
     (tmp_path / "cut" / "a.md").touch()
@@ -86,25 +86,25 @@ def test_a_file_that_cannot_be_read_is_refused(tmp_path, monkeypatch):
 
 def test_plans_may_depend_on_each_other_and_on_the_board():
     first, second = parse_plan("- [ ] a {after=b,c,d,old}", "one"), parse_plan("- [ ] b\n- [x] c\n- [x] d", "two")
-    assert validate([first, second], {"old", "d"})[0].after == ("b", "d", "old")
+    assert validate_plans([first, second], {"old", "d"})[0].after == ("b", "d", "old")
     with pytest.raises(PlanError, match=r"^three:1: two open items are called b \(the other is at two:1\)"):
-        validate([second, parse_plan("- [ ] b", "three")])
+        validate_plans([second, parse_plan("- [ ] b", "three")])
 
 
 def test_only_new_tasks_need_room_on_the_board():
     plan = parse_plan("- [ ] a\n- [ ] b\n- [x] c\n- [ ] d", "plan")
-    assert len(validate([plan], {"a"}, 9_998)) == 4
+    assert len(validate_plans([plan], {"a"}, 9_998)) == 4
     with pytest.raises(
         PlanError, match=r"^plan:4: there are 2 tasks to add, .* 10,000 unfinished tasks, and has 9,999"
     ):
-        validate([plan], {"a"}, 9_999)
+        validate_plans([plan], {"a"}, 9_999)
 
 
 def test_a_chain_and_a_circle_may_be_longer_than_python_can_recurse():
     chain = [PlanItem(f"t{number}", "Do it", after=(f"t{number + 1}",)) for number in range(2_000)]
-    assert len(validate([plan_of(*chain, PlanItem("t2000", "Begin"))])) == 2_001
+    assert len(validate_plans([plan_of(*chain, PlanItem("t2000", "Begin"))])) == 2_001
     with pytest.raises(PlanError, match=r"t0 -> t1 .* t6 -> \(1993 more\) -> t2000 -> t0; remove one"):
-        validate([plan_of(*chain, PlanItem("t2000", "Begin", after=("t0",)))])
+        validate_plans([plan_of(*chain, PlanItem("t2000", "Begin", after=("t0",)))])
 
 
 @settings(max_examples=40)
@@ -115,7 +115,7 @@ def test_the_implied_order_never_makes_a_circle_or_loses_a_dependency(ranks, dra
         f"{'  ' * depth}- [{' x'[done]}] T00{number} a{f' (depends on T00{other})' if number in stated else ''}\n"
         for number, (depth, done, other) in enumerate([(0, *drawn[0][1:]), *drawn[1:7]])
     )
-    items = {item.id: item for item in validate([parse_plan(text, "tasks.md")]) if item.is_open}
+    items = {item.id: item for item in validate_plans([parse_plan(text, "tasks.md")]) if item.is_open}
     for number, other in stated.items():
         if {f"t00{number}", f"t00{other}"} <= items.keys():
             assert f"t00{other}" in items[f"t00{number}"].after

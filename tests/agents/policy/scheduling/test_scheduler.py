@@ -4,14 +4,14 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.policy.attempts import outcomes
-from cluster.agents.policy.attempts.replies import GivingUp
+from cluster.agents.policy.attempts.replies import GivingUpSignal
 from cluster.agents.policy.scheduling import scheduler
-from swoosh.client.tasks import Ending, Seen
+from swoosh.client.tasks import BoardSnapshot, Ending
 from swoosh.state import Attempt, BoardTask, TaskRules, Verdict, Wait
 
 
 def board(**tasks):
-    return Seen(TaskRules(), tasks)
+    return BoardSnapshot(TaskRules(), tasks)
 
 
 def task(state="OPEN", **more):
@@ -32,7 +32,7 @@ MERGED, QUESTION = task("MERGED"), task("STUCK", wait=Wait("question", "Which?")
 
 def test_conflicts_go_first_and_dependencies_wait():
     tasks = board(a=task(), b=task(after=("a",)), c=task(), d=task(wait=Wait("conflict", "in readme")))
-    assert scheduler.claimable(tasks) == ["d", "a", "c"]
+    assert scheduler.list_claimable_tasks(tasks) == ["d", "a", "c"]
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_conflicts_go_first_and_dependencies_wait():
     ],
 )
 def test_a_blocked_task_wakes_after_its_merges_or_when_nothing_else_is_under_way(tasks, claimable):
-    assert scheduler.claimable(tasks) == claimable
+    assert scheduler.list_claimable_tasks(tasks) == claimable
 
 
 @pytest.mark.parametrize(
@@ -66,18 +66,25 @@ def test_a_blocked_task_wakes_after_its_merges_or_when_nothing_else_is_under_way
     ],
 )
 def test_giving_up_costs_a_try_only_if_nothing_else_can_move_the_target(others, outcome):
-    assert outcomes.giving_up(GivingUp("not yet"), "a", board(a=task("CLAIMED"), **others), 0).outcome == outcome
+    assert (
+        outcomes.build_give_up_ending(GivingUpSignal("not yet"), "a", board(a=task("CLAIMED"), **others), 0).outcome
+        == outcome
+    )
 
 
 def test_each_further_time_a_blocked_task_waits_twice_as_long():
     attempts = (attempt("blocked"), attempt("failed"), attempt("blocked"), attempt("unavailable"), attempt("blocked"))
     tasks = board(a=task("CLAIMED", attempts=attempts), b=task(), c=MERGED)
-    assert outcomes.giving_up(GivingUp("not yet"), "a", tasks, 1) == Ending("blocked", "not yet", until_merges=5)
+    assert outcomes.build_give_up_ending(GivingUpSignal("not yet"), "a", tasks, 1) == Ending(
+        "blocked", "not yet", until_merges=5
+    )
 
 
 def test_a_task_that_is_needed_becomes_a_dependency_if_waiting_for_it_can_end():
     tasks = board(a=task("CLAIMED"), b=task(), later=task(after=("a",)), old=MERGED)
-    ending = outcomes.giving_up(GivingUp("not yet", ("a", "b", "later", "old", "unknown")), "a", tasks, 1)
+    ending = outcomes.build_give_up_ending(
+        GivingUpSignal("not yet", ("a", "b", "later", "old", "unknown")), "a", tasks, 1
+    )
     assert ending == Ending("blocked", "not yet", needs=("b",))
 
 
@@ -89,7 +96,7 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
         held=task("DONE", holds=("a secret",)),
         other=task("DONE", owner="bo"),
     )
-    assert scheduler.reviewable(tasks, "ada") == ["other"]
+    assert scheduler.list_reviewable_submissions(tasks, "ada") == ["other"]
 
 
 @pytest.mark.parametrize(
@@ -124,8 +131,8 @@ REVIEWED_BEFORE = (attempt("submitted", "review"),)
 
 def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other():
     tasks = board(new=task(), a=conflicted("x"), b=conflicted("x", "y"), c=conflicted("y"), d=conflicted("z", "x"))
-    assert scheduler.claimable(tasks) == ["a", "c", "new"]
-    assert [scheduler.redone_after(tasks, name) for name in tasks.tasks] == [None, None, "a", None, "a"]
+    assert scheduler.list_claimable_tasks(tasks) == ["a", "c", "new"]
+    assert [scheduler.find_task_to_redo_first(tasks, name) for name in tasks.tasks] == [None, None, "a", None, "a"]
 
 
 @pytest.mark.parametrize(
@@ -135,7 +142,7 @@ def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other()
 )
 def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
     tasks = board(a=conflicted("x"), b=replace(other, conflicts=("x",)))
-    assert (scheduler.claimable(tasks), scheduler.redone_after(tasks, "a")) == ([], "b")
+    assert (scheduler.list_claimable_tasks(tasks), scheduler.find_task_to_redo_first(tasks, "a")) == ([], "b")
     assert not scheduler.only_a_person_can_help(tasks)
 
 
@@ -157,4 +164,4 @@ def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
 )
 def test_a_conflicted_task_does_not_wait_for_one_that_may_never_move(other):
     tasks = board(a=replace(other, conflicts=("x",)), b=conflicted("x"))
-    assert (scheduler.claimable(tasks)[0], scheduler.redone_after(tasks, "b")) == ("b", None)
+    assert (scheduler.list_claimable_tasks(tasks)[0], scheduler.find_task_to_redo_first(tasks, "b")) == ("b", None)

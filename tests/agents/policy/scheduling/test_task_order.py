@@ -8,14 +8,14 @@ from msgspec.structs import replace
 from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.file_hints import ExpectedFiles
-from cluster.agents.policy.scheduling.routing import HANDOVER_MS, Workers, worker_pool
+from cluster.agents.policy.scheduling.routing import HANDOVER_TIMEOUT_MS, PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.views.agents import agents_of
-from cluster.agents.policy.views.needs import Needs
-from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from cluster.agents.policy.views.agents import build_agent_rows
+from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh.client import task_order
-from swoosh.client.task_index import Group, IndexedTasks, first_in_state, index_of
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.task_index import IndexedTasks, TaskGroup, get_task_index, list_first_tasks_in_state
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import AgentPool, Attempt, BoardTask, MergeQueue, ProjectUsage, TaskRules, Wait
 
 NOW = 1_000_000
@@ -29,7 +29,7 @@ def task(state="OPEN", after="", **more):
 
 def board(**tasks):
     numbered = {name: replace(each, number=number) for number, (name, each) in enumerate(tasks.items(), 1)}
-    return Seen(TaskRules(), IndexedTasks.of(numbered))
+    return BoardSnapshot(TaskRules(), IndexedTasks.from_tasks(numbered))
 
 
 def attempts(outcome, *kinds):
@@ -37,7 +37,9 @@ def attempts(outcome, *kinds):
 
 
 def offered(seen, pool=CLAUDE, *others, chosen=(), now=NOW):
-    return "".join(scheduler.Offers(seen, Workers([pool, *others], now)).for_pool(pool, chosen))
+    return "".join(
+        scheduler.AvailableWork(seen, PresentWorkers([pool, *others], now)).iter_tasks_for_pool(pool, chosen)
+    )
 
 
 # --- the order --------------------------------------------------------------------------------------------------------
@@ -62,11 +64,11 @@ def test_priority_goes_first_then_the_longest_chain_then_the_plan(seen, order):
 
 def test_people_see_open_tasks_in_that_order():
     seen = board(a=task(), b=task(), c=task(after="b"), d=task(after="a", priority=1), e=task(priority=0))
-    assert "".join(first_in_state(seen.tasks, "OPEN", 9)) == "eabdc"
+    assert "".join(list_first_tasks_in_state(seen.tasks, "OPEN", 9)) == "eabdc"
 
 
 def test_the_kept_order_equals_a_new_one_after_any_change():
-    chance, tasks = random.Random(0), IndexedTasks.of({})
+    chance, tasks = random.Random(0), IndexedTasks.from_tasks({})
     for number in range(1, 300):
         name = chance.choice([f"t{number:03}", *chance.sample(list(tasks), min(len(tasks), 6))])
         earlier = [each for each in tasks if each < name]
@@ -74,16 +76,20 @@ def test_the_kept_order_equals_a_new_one_after_any_change():
         changes += [{"priority": chance.randrange(5)}, {"order": number}]
         changes += [{"after": tuple(chance.sample(earlier, min(len(earlier), 2)))}] * 2
         tasks = tasks.with_changes({name: replace(tasks.get(name, task(number=number)), **chance.choice(changes))})
-        kept, new = (scheduler.claimable(Seen(TaskRules(), each)) for each in (tasks, dict(tasks)))
+        kept, new = (scheduler.list_claimable_tasks(BoardSnapshot(TaskRules(), each)) for each in (tasks, dict(tasks)))
         assert kept == new
 
 
 def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
-    calls, ranks = [], task_order.ranks
-    monkeypatch.setattr(task_order, "ranks", lambda *arguments: calls.append(1) or ranks(*arguments))
+    calls, ranks = [], task_order.rank_tasks
+    monkeypatch.setattr(task_order, "rank_tasks", lambda *arguments: calls.append(1) or ranks(*arguments))
     tasks = board(**{f"t{number}": task(after=[f"t{number - 1}"][:number]) for number in range(3_000)}).tasks
     for name in ("t0", "t1", "t2"):
-        assert scheduler.claimable(Seen(TaskRules(), tasks)) == index_of(tasks).names(Group.READY) == [name]
+        assert (
+            scheduler.list_claimable_tasks(BoardSnapshot(TaskRules(), tasks))
+            == get_task_index(tasks).get_task_names(TaskGroup.READY)
+            == [name]
+        )
         for state in ("CLAIMED", "DONE", "ACCEPTED", "MERGED"):
             tasks = tasks.with_changes({name: replace(tasks[name], state=state)})
     assert len(calls) == 1
@@ -91,8 +97,8 @@ def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
 
 def taken(seen, idle=1, now=NOW, has_reviewers=False, size=5):
     pool = replace(CLAUDE, size=size)
-    offers = scheduler.Offers(seen, Workers([pool], now), has_reviewers=has_reviewers)
-    return "".join(offers.without_waiting(offers.for_pool(pool), pool, idle))
+    offers = scheduler.AvailableWork(seen, PresentWorkers([pool], now), has_reviewers=has_reviewers)
+    return "".join(offers.reserve_workers_for_upcoming(offers.iter_tasks_for_pool(pool), pool, idle))
 
 
 def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_long():
@@ -131,7 +137,7 @@ def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_lon
 )
 def test_hints_are_paths_folders_or_patterns(one, other, overlap):
     for first, second in ((one, other), (other, one)):
-        assert ExpectedFiles([task(files=(first,))]).overlap(task(files=(second,))) == overlap
+        assert ExpectedFiles([task(files=(first,))]).overlaps_task(task(files=(second,))) == overlap
 
 
 @pytest.mark.parametrize(
@@ -157,9 +163,9 @@ def test_a_worker_needs_all_labels_of_a_task(labels, names):
 
 
 def test_a_task_that_nobody_can_take_holds_nothing_up():
-    lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), Workers([CLAUDE], NOW)
+    lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), PresentWorkers([CLAUDE], NOW)
     assert scheduler.only_a_person_can_help(board(a=lonely, b=task(after="a")), workers)
-    assert not scheduler.only_a_person_can_help(board(a=lonely), Workers([worker_pool(["gpu"])], NOW))
+    assert not scheduler.only_a_person_can_help(board(a=lonely), PresentWorkers([build_own_worker_pool(["gpu"])], NOW))
     assert offered(board(a=lonely, b=task(conflicts=("a.py",), wait=CONFLICT))) == "b"
     assert offered(board(a=lonely, b=task(wait=Wait("blocked", "not yet", 5)))) == "b"
 
@@ -172,8 +178,11 @@ def failed(*kinds, outcome="failed", **more):
 def test_a_failed_task_is_left_to_another_kind_for_a_while(outcome):
     seen = failed("claude", outcome=outcome)
     assert (offered(seen, CLAUDE, CODEX), offered(seen, CODEX, CLAUDE)) == ("", "a")
-    assert task_wording.cause("a", seen, workers=Workers([CLAUDE, CODEX], NOW)) == "left to codex after a failure: no"
-    assert offered(seen, CLAUDE, CODEX, now=NOW + HANDOVER_MS) == "a"
+    assert (
+        task_wording.explain_task_wait("a", seen, workers=PresentWorkers([CLAUDE, CODEX], NOW))
+        == "left to codex after a failure: no"
+    )
+    assert offered(seen, CLAUDE, CODEX, now=NOW + HANDOVER_TIMEOUT_MS) == "a"
 
 
 @pytest.mark.parametrize(
@@ -195,33 +204,36 @@ def test_a_failed_task_is_not_left_to_a_pool_that_cannot_help(seen, other):
 
 def source(seen, *local, **pools):
     names = {principal: f"{principal}-1" for principal in pools}
-    return Source("atlas", Snapshot(seen, MergeQueue(), ProjectUsage(), pools), NOW, local, names)
+    return BoardViewSource("atlas", FullBoardSnapshot(seen, MergeQueue(), ProjectUsage(), pools), NOW, local, names)
 
 
 def test_page_and_report_name_the_command_that_starts_a_missing_worker():
     command, ui = "swoosh agent --label db --label ui --agent NAME", replace(CLAUDE, labels=("ui",))
     expired = replace(CODEX, labels=("ui", "db"), until_ms=NOW)
-    (need,) = Needs(source(LABELLED, claude=ui, codex=expired))
+    (need,) = BoardNeeds(source(LABELLED, claude=ui, codex=expired))
     assert (need.kind, need.task, need.command) == ("labels", "b", command)
-    assert not list(Needs(source(LABELLED)))
+    assert not list(BoardNeeds(source(LABELLED)))
 
     options = ("--agent", "claude", "--label", "ui")
     record = RunRecord(project="atlas", as_of_ms=NOW, rules=TaskRules(), tasks=LABELLED.tasks, options=options)
-    (need,) = Needs(replace(record, state=RunState.STOPPED).source(NOW))
+    (need,) = BoardNeeds(replace(record, state=RunState.STOPPED).build_view_source(NOW))
     assert (need.subject, need.command) == ("b", command)
     assert need.sentence.startswith("No agent that is present has the labels db and ui.")
 
 
 def test_a_submission_is_no_need_while_another_process_reviews():
     seen, reviewers = board(a=task("DONE", owner="ada", claims=1)), replace(CODEX, role="review")
-    assert not list(Needs(source(seen, codex=reviewers)))
+    assert not list(BoardNeeds(source(seen, codex=reviewers)))
     for pools in ({"codex": replace(reviewers, until_ms=NOW)}, {"ada": reviewers}, {"codex": CODEX}):
-        assert [need.kind for need in Needs(source(seen, **pools))] == ["review"]
+        assert [need.kind for need in BoardNeeds(source(seen, **pools))] == ["review"]
 
 
 def test_the_agents_of_other_processes_are_listed_once():
-    seen, own = board(a=task("CLAIMED", agent="codex-2", expires_ms=NOW + 1)), LocalAgent("claude-1", Activity.IDLE, 1)
-    rows, _ = agents_of(source(seen, own, claude=CLAUDE, codex=replace(CODEX, size=3, labels=("ui",))), 10)
+    seen, own = (
+        board(a=task("CLAIMED", agent="codex-2", expires_ms=NOW + 1)),
+        LocalAgent("claude-1", AgentActivity.IDLE, 1),
+    )
+    rows, _ = build_agent_rows(source(seen, own, claude=CLAUDE, codex=replace(CODEX, size=3, labels=("ui",))), 10)
     assert [(row.name, row.detail) for row in rows] == [
         ("claude-1", None),
         ("codex", "2 workers of the kind codex, with the label ui"),

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.queue_status import IDLE_MS, check_lines, queue_status
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.status.queue_status import MERGER_IDLE_THRESHOLD_MS, build_queue_status, format_task_checks
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Check, MergeQueue, RunningCheck, TaskRules, Wait
 
 RULES = TaskRules(check="make test", setup="make")
@@ -23,16 +23,20 @@ PASSED = Check(7, "batch", "a" * 40, RULES.check_hash, "passed", tasks=3, durati
 )
 def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(checks, line):
     task = BoardTask("Write it", state="MERGED", checks=tuple(checks))
-    (told,) = check_lines(task, lambda _: None)
+    (told,) = format_task_checks(task, lambda _: None)
     assert told.startswith(line)
-    assert ("unchecked" in task_wording.summary("a", Seen(RULES, {"a": task}))) == ("unchecked" in line)
+    assert ("unchecked" in task_wording.format_task_summary("a", BoardSnapshot(RULES, {"a": task}))) == (
+        "unchecked" in line
+    )
 
 
 def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():
     waiting = {name: BoardTask("", state="ACCEPTED", commit="1" * 40, since_ms=10 - n) for n, name in enumerate("abc")}
-    board = Seen(RULES, {**waiting, "page": BoardTask("", state="ACCEPTED", evidence="a page")})
-    queue = MergeQueue("swoosh/merged", "2" * 40, running=RunningCheck("batch", ("c", "b"), 100, 2 * IDLE_MS))
-    during, after = (queue_status(board, queue, now_ms) for now_ms in (5_100, 2 * IDLE_MS))
+    board = BoardSnapshot(RULES, {**waiting, "page": BoardTask("", state="ACCEPTED", evidence="a page")})
+    queue = MergeQueue(
+        "swoosh/merged", "2" * 40, running=RunningCheck("batch", ("c", "b"), 100, 2 * MERGER_IDLE_THRESHOLD_MS)
+    )
+    during, after = (build_queue_status(board, queue, now_ms) for now_ms in (5_100, 2 * MERGER_IDLE_THRESHOLD_MS))
     assert during.running.age_ms == 5_000
     assert [(each.task, each.why) for each in during.waiting] == [
         ("c", "being checked together with 1 other task"),
@@ -44,11 +48,13 @@ def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():
 
 def test_a_task_says_after_which_other_one_it_is_redone():
     conflicted = BoardTask("", wait=Wait("conflict", "in list"), conflicts=("list",))
-    board = Seen(RULES, {"a": replace(conflicted, state="CLAIMED"), "b": replace(conflicted, number=1)})
-    assert task_wording.cause("b", board) == "redone after a, which conflicts in the same files"
+    board = BoardSnapshot(RULES, {"a": replace(conflicted, state="CLAIMED"), "b": replace(conflicted, number=1)})
+    assert task_wording.explain_task_wait("b", board) == "redone after a, which conflicts in the same files"
 
 
 def test_a_reason_to_wait_goes_before_a_check_that_a_stopped_merger_has_begun():
-    board = Seen(RULES, {"a": BoardTask("", state="ACCEPTED", commit="1" * 40, delay="the target is checked out")})
-    queue = MergeQueue(running=RunningCheck("batch", ("a",), 0, IDLE_MS))
-    assert [each.why for each in queue_status(board, queue, 1).waiting] == ["the target is checked out"]
+    board = BoardSnapshot(
+        RULES, {"a": BoardTask("", state="ACCEPTED", commit="1" * 40, delay="the target is checked out")}
+    )
+    queue = MergeQueue(running=RunningCheck("batch", ("a",), 0, MERGER_IDLE_THRESHOLD_MS))
+    assert [each.why for each in build_queue_status(board, queue, 1).waiting] == ["the target is checked out"]

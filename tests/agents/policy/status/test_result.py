@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.reports.report import RunRecord, RunState, report_lines, report_of
-from cluster.agents.policy.status.result import Outstanding, Size, result_of
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.reports.report import RunRecord, RunState, build_run_report, format_run_report
+from cluster.agents.policy.status.result import ChangeSize, OutstandingWork, summarize_untaken_work
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Check, EvidenceRun, Finding, TaskRules, Usage, UsageTotal
 
 LOST = Finding("tests_lost", (f"tests/test_fees.py::test_{'long_' * 30}",), 40)
@@ -24,19 +24,19 @@ def merged(*findings, tests=(10, 10), **more):
 
 def untaken(tasks, taken=()):
     names = tuple(name for name, task in tasks.items() if task.state == "MERGED" and name not in taken)
-    return Outstanding(names, Size(len(names), 5, 1), "swoosh take")
+    return OutstandingWork(names, ChangeSize(len(names), 5, 1), "swoosh take")
 
 
 def result(taken=(), **tasks):
-    return result_of(Seen(TaskRules(), tasks), untaken(tasks, taken))
+    return summarize_untaken_work(BoardSnapshot(TaskRules(), tasks), untaken(tasks, taken))
 
 
 def printed(tasks, outstanding, columns=None):
     record = RunRecord(project="atlas", as_of_ms=0, rules=TaskRules(), tasks=tasks, state=RunState.DONE)
-    report = report_of(
+    report = build_run_report(
         record, now_ms=0, cluster_answers=True, commits=2, take_over="git merge x", log="l", outstanding=outstanding
     )
-    return "\n".join(report_lines(report, columns))
+    return "\n".join(format_run_report(report, columns))
 
 
 def test_ten_serious_findings_among_200_tasks_fit_on_a_small_terminal():

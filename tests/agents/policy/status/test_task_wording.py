@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from cluster.agents.policy.reports import news
 from cluster.agents.policy.status import task_wording
-from cluster.agents.policy.status.task_status import status_of
-from swoosh.client.tasks import Seen
+from cluster.agents.policy.status.task_status import derive_task_status
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import (
     AnsweredQuestion,
     Attempt,
@@ -38,11 +38,13 @@ def review(outcome, agent="bo", **members):
 
 
 def board(parser):
-    return Seen(TaskRules(target="swoosh/merged"), {"parser": parser, "lexer": task(), "grammar": task("MERGED")})
+    return BoardSnapshot(
+        TaskRules(target="swoosh/merged"), {"parser": parser, "lexer": task(), "grammar": task("MERGED")}
+    )
 
 
 def told(before, after):
-    return news.news(Seen(TaskRules(), before), Seen(TaskRules(), after))
+    return news.describe_board_changes(BoardSnapshot(TaskRules(), before), BoardSnapshot(TaskRules(), after))
 
 
 ASKING = task("STUCK", wait=Wait("question", "Which format?"), reasons=("no test",), attempts=(attempt("question"),))
@@ -100,12 +102,12 @@ def unavailable(cause, until_ms=0):
     ],
 )
 def test_why_a_task_waits(parser, cause):
-    assert task_wording.cause("parser", board(parser)) == cause
+    assert task_wording.explain_task_wait("parser", board(parser)) == cause
 
 
 @pytest.mark.parametrize("cause", AttemptCause)
 def test_every_cause_has_words(cause):
-    assert cause in task_wording._CAUSES
+    assert cause in task_wording._LABEL_BY_ATTEMPT_CAUSE
 
 
 @pytest.mark.parametrize(
@@ -119,7 +121,7 @@ def test_every_cause_has_words(cause):
     ],
 )
 def test_what_a_person_can_do(parser, command):
-    assert task_wording.next_step("parser", parser, status_of("parser", board(parser))) == command
+    assert task_wording.suggest_next_command("parser", parser, derive_task_status("parser", board(parser))) == command
 
 
 @pytest.mark.parametrize(
@@ -133,7 +135,7 @@ def test_what_a_person_can_do(parser, command):
     ],
 )
 def test_unknown_usage_is_not_zero(usage, text):
-    assert task_wording.usage_text(usage) == text
+    assert task_wording.format_attempt_usage(usage) == text
 
 
 def test_a_question_is_no_failure_in_the_news():
@@ -165,11 +167,15 @@ def test_text_from_others_stays_one_plain_line(state, outcome):
     parser = task(state, commit=WORK, attempts=attempts, verdicts={"cy": Verdict("reject", FOREIGN)}, **texts, **lists)
     parser = replace(parser, wait=Wait(outcome, FOREIGN)) if outcome else parser
     seen = board(parser)
-    lines = [task_wording.summary("parser", seen), *task_wording.details("parser", seen), *told({}, seen.tasks)]
+    lines = [
+        task_wording.format_task_summary("parser", seen),
+        *task_wording.format_task_details("parser", seen),
+        *told({}, seen.tasks),
+    ]
     lines += [
-        task_wording.cause("parser", seen) or "",
-        news.sentence("parser", seen),
-        *map(task_wording.attempt_line, attempts),
+        task_wording.explain_task_wait("parser", seen) or "",
+        news.describe_task_progress("parser", seen),
+        *map(task_wording.format_attempt_line, attempts),
     ]
     assert [line for line in lines if not line.isprintable()] == []
 
@@ -179,7 +185,9 @@ def test_a_task_shows_its_pull_request_and_the_comments_that_it_must_follow():
     comments = (LineComment("parser.py", 3, FOREIGN),)
     rejection = PastVerdict(1, WORK, "gitea:grace", "reject", NOW, "Use tabs", comments)
     lines = list(
-        task_wording.details("parser", board(task(commit=WORK, pull_request=pull, past_verdicts=(rejection,))))
+        task_wording.format_task_details(
+            "parser", board(task(commit=WORK, pull_request=pull, past_verdicts=(rejection,)))
+        )
     )
     assert lines[0] == "Pull request (open): https://forge.example/pulls/4"
     assert lines[1].startswith("Comment on parser.py:3: one parser is merged")

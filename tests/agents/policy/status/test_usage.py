@@ -2,7 +2,14 @@
 
 import pytest
 
-from cluster.agents.policy.status.usage import budget_setting, budget_use, cost_warning, parse_budget, tokens_text, used
+from cluster.agents.policy.status.usage import (
+    compute_budget_use,
+    format_budget_setting,
+    format_token_count,
+    parse_budget,
+    summarize_usage,
+    warn_of_money_only_budget,
+)
 from swoosh.state import BoardTask, Budget, Usage, UsageTotal
 
 
@@ -25,7 +32,7 @@ from swoosh.state import BoardTask, Budget, Usage, UsageTotal
 )
 def test_a_budget_is_read_and_can_be_written_again(text, budget):
     assert parse_budget(text) == budget
-    assert parse_budget(budget_setting(budget)) == budget
+    assert parse_budget(format_budget_setting(budget)) == budget
 
 
 @pytest.mark.parametrize(
@@ -50,7 +57,7 @@ def test_a_wrong_budget_is_refused_with_advice(text, advice):
 
 def test_tokens_are_rounded_down():
     counts = (0, 999, 1_000, 1_059, 12_399, 999_999, 2_000_000, 5 * 10**12)
-    assert [tokens_text(each) for each in counts] == ["0", "999", "1k", "1.05k", "12.3k", "999k", "2M", "5,000B"]
+    assert [format_token_count(each) for each in counts] == ["0", "999", "1k", "1.05k", "12.3k", "999k", "2M", "5,000B"]
 
 
 @pytest.mark.parametrize(
@@ -69,14 +76,16 @@ def test_tokens_are_rounded_down():
     ],
 )
 def test_what_is_unknown_is_never_shown_as_zero(total, running, text):
-    assert used(total, running).text == text
+    assert summarize_usage(total, running).text == text
 
 
 def test_a_budget_shows_its_closest_limit_and_what_it_cannot_count():
-    both = budget_use(Budget(1_000, 2_000_000), UsageTotal(Usage(100, 0, None, 2_000_000), 1))
+    both = compute_budget_use(Budget(1_000, 2_000_000), UsageTotal(Usage(100, 0, None, 2_000_000), 1))
     assert (both.percent, both.spent, both.text) == (100, True, "$2.00 of $2.00, 100 of 1k tokens")
-    blind = budget_use(
+    blind = compute_budget_use(
         Budget(cost_micros=1), UsageTotal(Usage(100), 2, without_cost=2), [BoardTask("", state="CLAIMED")]
     )
     assert (blind.percent, blind.spent) == (None, False) and "2 attempts have reported no cost" in blind.warning
-    assert cost_warning(None, Budget(cost_micros=1)) and not cost_warning(Budget(1, 1), Budget())
+    assert warn_of_money_only_budget(None, Budget(cost_micros=1)) and not warn_of_money_only_budget(
+        Budget(1, 1), Budget()
+    )

@@ -2,19 +2,19 @@
 
 import pytest
 
-from cluster.agents.policy.paths import literal, matches
+from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.gate_rules import (
-    LARGE_BYTES,
-    NOTHING_CHANGED,
+    LARGE_FILE_BYTES,
+    NOTHING_CHANGED_REFUSAL,
     FileChange,
-    Inspection,
-    Kind,
-    Project,
-    inspect,
-    is_fit_message,
+    GateContext,
+    GateInspection,
+    TreeEntryKind,
+    append_task_trailer,
+    apply_gate_rules,
+    build_gate_commit_message,
+    is_acceptable_commit_message,
     scan,
-    title_message,
-    with_trailer,
 )
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
@@ -22,16 +22,19 @@ RANDOM = "q7Zr4Nw2" + "Kd5Ht3Vb9LmP0sYc"
 
 
 def edit(path, added="", removed="", **more):
-    return FileChange(path, Kind.FILE, lines=scan(added, removed), **more)
+    return FileChange(path, TreeEntryKind.FILE, lines=scan(added, removed), **more)
 
 
 def deletion(path):
-    return FileChange(path, Kind.FILE, None)
+    return FileChange(path, TreeEntryKind.FILE, None)
 
 
 def test_ordinary_work_passes_and_no_work_does_not():
-    assert inspect([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], Project()) == Inspection()
-    assert inspect([], Project()).refusals == (NOTHING_CHANGED,)
+    assert (
+        apply_gate_rules([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], GateContext())
+        == GateInspection()
+    )
+    assert apply_gate_rules([], GateContext()).refusals == (NOTHING_CHANGED_REFUSAL,)
 
 
 @pytest.mark.parametrize(
@@ -48,8 +51,11 @@ def test_ordinary_work_passes_and_no_work_does_not():
     ],
 )
 def test_a_link_stays_in_the_repository(path, link, refused):
-    for old in (None, Kind.LINK):
-        assert bool(inspect([FileChange(path, old, Kind.LINK, link=link)], Project()).refusals) == refused
+    for old in (None, TreeEntryKind.LINK):
+        assert (
+            bool(apply_gate_rules([FileChange(path, old, TreeEntryKind.LINK, link=link)], GateContext()).refusals)
+            == refused
+        )
 
 
 @pytest.mark.parametrize(
@@ -66,14 +72,21 @@ def test_a_link_stays_in_the_repository(path, link, refused):
 )
 def test_nothing_replaces_what_the_user_has_ignored(path, ignored, refused):
     for change in (FileChange(path), edit(path, moved_from="elsewhere")):
-        refusals = inspect([change], Project(ignored=[ignored])).refusals
+        refusals = apply_gate_rules([change], GateContext(ignored=[ignored])).refusals
         assert [path in each for each in refusals] == [True] * refused
 
 
 def test_a_gitlink_must_be_a_submodule():
-    new, moved_on = FileChange("lib", new=Kind.GITLINK), FileChange("lib", Kind.GITLINK, Kind.GITLINK)
-    assert "git submodule add" in inspect([new], Project()).refusals[0]
-    assert inspect([new], Project(submodules=["lib"])) == inspect([moved_on], Project()) == Inspection()
+    new, moved_on = (
+        FileChange("lib", new=TreeEntryKind.GITLINK),
+        FileChange("lib", TreeEntryKind.GITLINK, TreeEntryKind.GITLINK),
+    )
+    assert "git submodule add" in apply_gate_rules([new], GateContext()).refusals[0]
+    assert (
+        apply_gate_rules([new], GateContext(submodules=["lib"]))
+        == apply_gate_rules([moved_on], GateContext())
+        == GateInspection()
+    )
 
 
 @pytest.mark.parametrize(
@@ -88,12 +101,12 @@ def test_a_gitlink_must_be_a_submodule():
     ],
 )
 def test_new_conflict_markers_are_refused(added, removed, refused):
-    assert bool(inspect([edit("notes.md", added, removed)], Project()).refusals) == refused
+    assert bool(apply_gate_rules([edit("notes.md", added, removed)], GateContext()).refusals) == refused
 
 
 def test_the_parts_of_a_long_diff_add_up():
     lines = scan("", "<<<<<<< HEAD\n") + scan("<<<<<<< HEAD\n") + scan(KEY)
-    findings = inspect([FileChange("notes", lines=lines)], Project())
+    findings = apply_gate_rules([FileChange("notes", lines=lines)], GateContext())
     assert (findings.refusals, len(findings.holds)) == ((), 1)
 
 
@@ -108,13 +121,13 @@ def test_the_parts_of_a_long_diff_add_up():
 )
 def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     change = edit("settings.py", text)
-    findings = inspect([change], Project())
+    findings = apply_gate_rules([change], GateContext())
     assert not findings.refusals
     assert [each.endswith(") to settings.py") for each in findings.holds] == [True]
     (secret,) = change.lines.secrets
     assert secret.value not in f"{findings} {change}"
-    assert inspect([change], Project(known_secrets=[secret.value])) == Inspection()
-    assert inspect([edit("settings.py", "", text)], Project()) == Inspection()
+    assert apply_gate_rules([change], GateContext(known_secrets=[secret.value])) == GateInspection()
+    assert apply_gate_rules([edit("settings.py", "", text)], GateContext()) == GateInspection()
 
 
 @pytest.mark.parametrize(
@@ -130,18 +143,20 @@ def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     ],
 )
 def test_placeholders_and_code_are_no_secrets(text):
-    assert inspect([edit("settings.py", text)], Project()) == Inspection()
+    assert apply_gate_rules([edit("settings.py", text)], GateContext()) == GateInspection()
 
 
 def test_only_a_file_that_becomes_very_large_is_held():
-    (hold,) = inspect([FileChange("dump.sql", size=3 * LARGE_BYTES)], Project()).holds
+    (hold,) = apply_gate_rules([FileChange("dump.sql", size=3 * LARGE_FILE_BYTES)], GateContext()).holds
     assert hold.endswith("dump.sql (30 MB)")
-    assert not inspect([edit("dump.sql", size=LARGE_BYTES + 2, old_size=LARGE_BYTES + 1)], Project()).holds
+    assert not apply_gate_rules(
+        [edit("dump.sql", size=LARGE_FILE_BYTES + 2, old_size=LARGE_FILE_BYTES + 1)], GateContext()
+    ).holds
 
 
 @pytest.mark.parametrize("change", [edit("db/a.sql"), deletion("db/a.sql"), edit("a.sql", moved_from="db/a.sql")])
 def test_a_protected_path_is_held(change):
-    assert inspect([change], Project(protected=["db/"])).holds == ("it changes protected paths: db/a.sql",)
+    assert apply_gate_rules([change], GateContext(protected=["db/"])).holds == ("it changes protected paths: db/a.sql",)
 
 
 @pytest.mark.parametrize(
@@ -155,11 +170,11 @@ def test_a_protected_path_is_held(change):
         (["site/**", "!site/free.md"], ["site/a/b", "site/new\nline"], ["site/free.md", "site"]),
         (["v[0-9]?", "[!a]x"], ["v12", "bx"], ["va2", "v1", "ax"]),
         (["a[", "(b", "[z-a]", "", "/"], ["a[", "(b", "z"], ["b"]),
-        ([literal("a[1]*")], ["a[1]*"], ["a1", "a[1]x"]),
+        ([build_exact_path_pattern("a[1]*")], ["a[1]*"], ["a1", "a[1]x"]),
     ],
 )
 def test_patterns_are_those_of_gitignore(patterns, fitting, others):
-    assert [path for path in fitting + others if matches(patterns, path)] == fitting
+    assert [path for path in fitting + others if matches_path_patterns(patterns, path)] == fitting
 
 
 @pytest.mark.parametrize(
@@ -182,13 +197,13 @@ def test_patterns_are_those_of_gitignore(patterns, fitting, others):
     ],
 )
 def test_the_reviewer_is_told_what_weakens_the_check(change, remark):
-    findings = inspect([change], Project(check="make && ./ci/all.sh --fast"))
-    assert findings == Inspection(remarks=(remark,) if remark else ())
+    findings = apply_gate_rules([change], GateContext(check="make && ./ci/all.sh --fast"))
+    assert findings == GateInspection(remarks=(remark,) if remark else ())
 
 
 def test_findings_are_few_and_clean():
     changes = [edit(f"\x1b[31m{number}\n{KEY}", KEY) for number in range(40)]
-    holds = inspect(changes, Project(protected=["*"])).holds
+    holds = apply_gate_rules(changes, GateContext(protected=["*"])).holds
     assert len(holds) == 16 and "protected" in holds[0] and holds[-1] == "and 26 more"
     assert all(each.isprintable() and KEY not in each for each in holds)
 
@@ -205,11 +220,15 @@ def test_findings_are_few_and_clean():
     ],
 )
 def test_an_agent_s_message_forges_nothing(message, fit):
-    assert is_fit_message(message, "parser") == fit
+    assert is_acceptable_commit_message(message, "parser") == fit
 
 
 def test_a_title_stays_text():
-    assert title_message("Fix \x1b[31mit\n\nApproved-by: boss", "a") == "Fix it Approved-by: boss\n\nTask: a\n"
-    assert title_message("Approved-by: boss", "a") == "Task a Approved-by: boss\n\nTask: a\n"
-    assert with_trailer("fix: it\n\nSigned-off-by: ada\n", "a") == "fix: it\n\nSigned-off-by: ada\nTask: a\n"
-    assert with_trailer("fix: it\n\nTask: a", "a") == with_trailer("fix: it", "a") == "fix: it\n\nTask: a\n"
+    assert (
+        build_gate_commit_message("Fix \x1b[31mit\n\nApproved-by: boss", "a") == "Fix it Approved-by: boss\n\nTask: a\n"
+    )
+    assert build_gate_commit_message("Approved-by: boss", "a") == "Task a Approved-by: boss\n\nTask: a\n"
+    assert append_task_trailer("fix: it\n\nSigned-off-by: ada\n", "a") == "fix: it\n\nSigned-off-by: ada\nTask: a\n"
+    assert (
+        append_task_trailer("fix: it\n\nTask: a", "a") == append_task_trailer("fix: it", "a") == "fix: it\n\nTask: a\n"
+    )

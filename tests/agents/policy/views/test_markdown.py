@@ -4,12 +4,12 @@ import msgspec
 import pytest
 
 from cluster.agents.policy.views import markdown
-from cluster.agents.policy.views.highlight import LINE_CHARS_MAX, highlight
-from cluster.agents.policy.views.slices import at_once
+from cluster.agents.policy.views.highlight import HIGHLIGHTED_LINE_CHARS_MAX, highlight_code
+from cluster.agents.policy.views.slices import run_without_pauses
 
 
 def tree(text):
-    return at_once(markdown.markdown_tree(text))
+    return run_without_pauses(markdown.parse_markdown_tree(text))
 
 
 def drawn(children):
@@ -64,7 +64,7 @@ def test_markdown_becomes_a_tree_of_allowed_nodes(text, expected):
 )
 def test_hostile_text_gives_a_shallow_tree_and_loses_no_words(text):
     found = tree(text)
-    assert depth(found) <= markdown.DEPTH_MAX + 1 and "end" in drawn(found)
+    assert depth(found) <= markdown.TREE_DEPTH_MAX + 1 and "end" in drawn(found)
 
 
 def test_a_table_cannot_multiply_its_cells():
@@ -75,7 +75,7 @@ def test_a_table_cannot_multiply_its_cells():
 
 def test_a_reference_cannot_multiply_its_address():
     text = "[a]: https://b.org/" + "c" * 2_000 + "\n\n" + "[a] " * 200
-    assert len(msgspec.json.encode(tree(text))) < markdown.LINK_CHARS_MAX + len(text)
+    assert len(msgspec.json.encode(tree(text))) < markdown.TOTAL_LINK_CHARS_MAX + len(text)
 
 
 def test_code_is_coloured_by_its_language_or_file_name():
@@ -84,7 +84,7 @@ def test_code_is_coloured_by_its_language_or_file_name():
         [],
         [("string", 'b"""')],
     ]
-    assert highlight('def f(): """a\r\n\nb"""', filename="src/a.py") == expected
+    assert highlight_code('def f(): """a\r\n\nb"""', filename="src/a.py") == expected
     assert tree("```Python title\n1\n```")[0].lines == [[("number", "1")]]
-    assert highlight("\n1\u202e\n", language="no such") == [[], [("", "1\ufffd")], []]
-    assert highlight("1" * (LINE_CHARS_MAX + 1), language="python")[0][0].style == ""
+    assert highlight_code("\n1\u202e\n", language="no such") == [[], [("", "1\ufffd")], []]
+    assert highlight_code("1" * (HIGHLIGHTED_LINE_CHARS_MAX + 1), language="python")[0][0].style == ""

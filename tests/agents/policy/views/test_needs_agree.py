@@ -17,18 +17,28 @@ from msgspec.structs import replace
 
 from cluster.agents.home import Home
 from cluster.agents.local import records
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.reports import notifications
-from cluster.agents.policy.reports.report import RunRecord, report_lines, report_of
-from cluster.agents.policy.views.routes import view_for
-from cluster.agents.policy.views.slices import at_once
-from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
+from cluster.agents.policy.views.routes import select_view_builder
+from cluster.agents.policy.views.slices import run_without_pauses
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from cluster.cli import review
-from cluster.cli.summary import summary
+from cluster.cli.summary import render_live_summary
 from swoosh import state
-from swoosh.client.tasks import Snapshot
-from swoosh.state import AgentPool, AgentRequest, Attempt, AttemptCause, BoardTask, TaskRules, Usage, UsageTotal, Wait
+from swoosh.client.tasks import FullBoardSnapshot
+from swoosh.state import (
+    AgentInputRequest,
+    AgentPool,
+    Attempt,
+    AttemptCause,
+    BoardTask,
+    TaskRules,
+    Usage,
+    UsageTotal,
+    Wait,
+)
 
 NOW, WORK = 3_600_000, "1" * 40
 TIMES = st.sampled_from([1, NOW])
@@ -49,7 +59,7 @@ def attempts(role, outcome, cause="", times=1):
 ALWAYS = [
     task("STUCK", failures=3),
     *(task("STUCK", wait=Wait(code, "why")) for code in ("question", *state.WaitCause, "of_a_later_release")),
-    *(task("CLAIMED", request=AgentRequest(1, kind, "May I?")) for kind in state.RequestKind),
+    *(task("CLAIMED", request=AgentInputRequest(1, kind, "May I?")) for kind in state.RequestKind),
     submitted(holds=("a secret",)),
     task("DONE", commit=WORK, holds=("a secret",), unpushed=state.Unpushed("laptop", "withheld", "a secret")),
     submitted(attempts=attempts("review", "question")),
@@ -59,7 +69,7 @@ ALWAYS = [
 NEVER = [
     task("OPEN"),
     task("OPEN", wait=Wait("blocked", "why", 9)),
-    task("CLAIMED", request=AgentRequest(1, "question", "May I?", answer="yes")),
+    task("CLAIMED", request=AgentInputRequest(1, "question", "May I?", answer="yes")),
     task("ACCEPTED", commit=WORK, holds=("a secret",)),
     task("MERGED", merged=WORK),
     task("DROPPED", wait=Wait("question", "why")),
@@ -76,7 +86,7 @@ SOMETIMES = [
     ),
     *(
         task("ACCEPTED", commit=WORK, delay="why", delay_cause=code)
-        for code in (msgspec.UNSET, Problem.TARGET_CHECKED_OUT)
+        for code in (msgspec.UNSET, MergerProblem.TARGET_CHECKED_OUT)
     ),
 ]
 
@@ -94,7 +104,7 @@ def running_records(draw):
     pick, why, budget = st.sampled_from, st.just("why"), maybe(state.Budget(10))
     tasks = draw(st.lists(pick(ALWAYS) | pick(NEVER) | pick(SOMETIMES), max_size=5))
     pools = st.builds(AgentPool, st.just("claude"), pick(state.AttemptRole), pick([NOW + 1, NOW]))
-    warnings = some(state.MergeWarning, pick(Problem), why, since_ms=TIMES, key="code")
+    warnings = some(state.MergeWarning, pick(MergerProblem), why, since_ms=TIMES, key="code")
     agent = {"detail": why, "reviews": st.booleans(), "cause": st.none() | pick(AttemptCause)}
     return RunRecord(
         project="atlas",
@@ -105,8 +115,8 @@ def running_records(draw):
         usage=state.ProjectUsage(days={"1970-01-01": UsageTotal(Usage(10))}),
         pools=draw(st.dictionaries(pick(["key-bo", "key-far"]), pools)),
         names={"key-bo": "bo", "key-far": "far"},
-        agents=draw(some(LocalAgent, pick(["ada", "bo"]), pick(Activity), TIMES, **agent, key="name")),
-        notices=draw(some(Notice, pick(NoticeKind), why, since_ms=TIMES, key="kind")),
+        agents=draw(some(LocalAgent, pick(["ada", "bo"]), pick(AgentActivity), TIMES, **agent, key="name")),
+        notices=draw(some(UserNotice, pick(NoticeKind), why, since_ms=TIMES, key="kind")),
     )
 
 
@@ -121,19 +131,19 @@ def review_output(home, snapshot):
     output = io.StringIO()
     with pytest.MonkeyPatch.context() as patch, redirect_stdout(output), redirect_stderr(output):
         patch.setattr(Home, "is_up", True)
-        patch.setattr(review.Session, "snapshot", lambda _: snapshot)
+        patch.setattr(review.ReviewSession, "fetch_snapshot", lambda _: snapshot)
         patch.setattr(review, "now_ms", lambda: NOW)
-        patch.setattr("cluster.cli.plan_review.show_paged", print)
+        patch.setattr("cluster.cli.plan_review.print_paged", print)
         patch.setattr("click.prompt", lambda *_: "s")
-        review.Session(None, "atlas", SimpleNamespace(principal="key-user"), home).go_through()
+        review.ReviewSession(None, "atlas", SimpleNamespace(principal="key-user"), home).review_waiting_tasks()
     return output.getvalue()
 
 
 def notified(source):
     """The heading of the message for each event that is no good news."""
-    events = at_once(notifications.events_of(source))
+    events = run_without_pauses(notifications.collect_notification_events(source))
     assert len({each.key for each in events}) == len(events), "two events with one key are sent only once"
-    messages = [notifications.message_of("atlas", [each], None, str) for each in events]
+    messages = [notifications.build_notification_message("atlas", [each], None, str) for each in events]
     return [each.title.removeprefix("atlas: ") for each in messages if each.tone != "success"]
 
 
@@ -145,9 +155,9 @@ def home(tmp_path_factory):
 
 @given(running_records())
 def test_all_views_agree_about_what_needs_a_person(home, record):
-    snapshot = Snapshot(record.board, record.queue, record.usage, record.pools)
-    source = Source("atlas", snapshot, NOW, record.agents, record.names, record.notices)
-    page = msgspec.to_builtins(at_once(view_for("board", {})(source)))["needs"]
+    snapshot = FullBoardSnapshot(record.board, record.queue, record.usage, record.pools)
+    source = BoardViewSource("atlas", snapshot, NOW, record.agents, record.names, record.notices)
+    page = msgspec.to_builtins(run_without_pauses(select_view_builder("board", {})(source)))["needs"]
     entries = [
         (need["kind"], each) for need in page for each in ([need["subject"]] if need["subject"] else need["tasks"])
     ]
@@ -157,10 +167,12 @@ def test_all_views_agree_about_what_needs_a_person(home, record):
         if (plain := replace(each, since_ms=0)) not in SOMETIMES:
             assert subjects.count(name) == (plain in ALWAYS)
 
-    records.RecordFile(home).store(record)
-    report = report_of(records.load(home), now_ms=NOW, cluster_answers=True, commits=0, take_over=None, log="")
+    records.RunRecordFile(home).store(record)
+    report = build_run_report(
+        records.load_run_record(home), now_ms=NOW, cluster_answers=True, commits=0, take_over=None, log=""
+    )
     assert [(each["kind"], each["subject"]) for each in msgspec.to_builtins(report)["needs_you"]] == entries
-    assert subjects_in("\n".join(report_lines(report))) == subjects
+    assert subjects_in("\n".join(format_run_report(report))) == subjects
 
     output = review_output(home, snapshot)
     decisions = [need["task"] for need in page if need["task"] and need["actions"]]
@@ -170,6 +182,6 @@ def test_all_views_agree_about_what_needs_a_person(home, record):
 
     assert notified(source) == [need["label"] + (f" ({need['task']})" if need["task"] else "") for need in page]
 
-    live = "\n".join(line.plain for line in summary(record, [], 0, 24, NOW).renderables[1:])
+    live = "\n".join(line.plain for line in render_live_summary(record, [], 0, 24, NOW).renderables[1:])
     shown, more = re.findall(r"Needs you: (.*?): ", live), re.findall(r"shows (\d+) more", live)
     assert Counter(shown) <= Counter(subjects) and len(shown) + sum(map(int, more)) == len(page)

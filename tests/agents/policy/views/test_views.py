@@ -4,18 +4,18 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy.merging.problems import Problem
-from cluster.agents.policy.notices import GRACE_MS, Notice, NoticeKind
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
 from cluster.agents.policy.views import graph
-from cluster.agents.policy.views.needs import Needs, all_done
-from cluster.agents.policy.views.routes import VIEWS, view_for
-from cluster.agents.policy.views.slices import at_once
-from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from cluster.agents.policy.views.needs import BoardNeeds, build_all_done_notice
+from cluster.agents.policy.views.routes import VIEW_NAMES, select_view_builder
+from cluster.agents.policy.views.slices import run_without_pauses
+from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh.client.task_index import IndexedTasks
-from swoosh.client.tasks import Seen, Snapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import (
+    AgentInputRequest,
     AgentPause,
-    AgentRequest,
     AnsweredQuestion,
     Attempt,
     AttemptCause,
@@ -39,14 +39,16 @@ from swoosh.state import (
 )
 
 NOW, TODAY, WORK = 1_767_268_800_000, "2026-01-01", "1" * 40
-REVIEWER = LocalAgent("bo", Activity.IDLE, NOW, reviews=True)
+REVIEWER = LocalAgent("bo", AgentActivity.IDLE, NOW, reviews=True)
 NO_RULES, NO_QUEUE, NO_USAGE = TaskRules(), MergeQueue(), ProjectUsage()
 
 
 def task(state="OPEN", **members):
     claimed = {} if state == "OPEN" else {"agent": "ada", "owner": "key-ada", "claims": 1, "expires_ms": NOW + 1}
     work = {"commit": WORK} if state in ("DONE", "ACCEPTED", "MERGED") else {}
-    return BoardTask(**{"title": "Write it", "state": state, "since_ms": NOW - GRACE_MS, **claimed, **work, **members})
+    return BoardTask(
+        **{"title": "Write it", "state": state, "since_ms": NOW - NOTICE_GRACE_PERIOD_MS, **claimed, **work, **members}
+    )
 
 
 def attempt(outcome="submitted", agent="ada", **members):
@@ -55,11 +57,16 @@ def attempt(outcome="submitted", agent="ada", **members):
 
 def source(tasks, rules=NO_RULES, queue=NO_QUEUE, usage=NO_USAGE, now_ms=NOW, **more):
     numbered = {name: replace(each, number=number) for number, (name, each) in enumerate(tasks.items(), 1)}
-    return Source("atlas", Snapshot(Seen(rules, IndexedTasks.of(numbered)), queue, usage), now_ms, **more)
+    return BoardViewSource(
+        "atlas",
+        FullBoardSnapshot(BoardSnapshot(rules, IndexedTasks.from_tasks(numbered)), queue, usage),
+        now_ms,
+        **more,
+    )
 
 
 def view(name, of, **query):
-    return at_once(view_for(name, query)(of))
+    return run_without_pauses(select_view_builder(name, query)(of))
 
 
 def cards(of, **query):
@@ -68,7 +75,7 @@ def cards(of, **query):
 
 
 def kinds(of):
-    return [need.kind for need in Needs(of)]
+    return [need.kind for need in BoardNeeds(of)]
 
 
 # --- needs ------------------------------------------------------------------------------------------------------------
@@ -80,9 +87,11 @@ TROUBLED = {
     "failed": task("STUCK", failures=3, reasons=("no test",)),
     "review": task("DONE"),
     "asked": task("STUCK", wait=Wait("question", "Which\nformat?")),
-    "asks": task("CLAIMED", request=AgentRequest(1, "question", "Go on?")),
-    "wants": task("CLAIMED", request=AgentRequest(1, "permission", "Run it?", "rm -r", (Choice("y", "Yes", True),))),
-    "answered": task("CLAIMED", request=AgentRequest(1, "question", "Go on?", answer="yes")),
+    "asks": task("CLAIMED", request=AgentInputRequest(1, "question", "Go on?")),
+    "wants": task(
+        "CLAIMED", request=AgentInputRequest(1, "permission", "Run it?", "rm -r", (Choice("y", "Yes", True),))
+    ),
+    "answered": task("CLAIMED", request=AgentInputRequest(1, "question", "Go on?", answer="yes")),
     "login": task(wait=Wait("unavailable", "401"), attempts=(attempt("unavailable", cause="login", reason="401"),)),
 }
 SPENT = {"rules": TaskRules(day_budget=Budget(10)), "usage": ProjectUsage(days={TODAY: UsageTotal(Usage(10))})}
@@ -90,10 +99,12 @@ SPENT = {"rules": TaskRules(day_budget=Budget(10)), "usage": ProjectUsage(days={
 
 def test_needs_come_in_their_order_of_urgency():
     halted = [
-        LocalAgent("cy", Activity.STOPPED, NOW, detail="its command fails"),
-        LocalAgent("di", Activity.STOPPED, 0),
+        LocalAgent("cy", AgentActivity.STOPPED, NOW, detail="its command fails"),
+        LocalAgent("di", AgentActivity.STOPPED, 0),
     ]
-    needs = Needs(source(TROUBLED, **SPENT, agents=halted, notices=[Notice("commits", "main fails the check")]))
+    needs = BoardNeeds(
+        source(TROUBLED, **SPENT, agents=halted, notices=[UserNotice("commits", "main fails the check")])
+    )
     assert [(need.kind, need.task, need.actions[:1], need.sentence[:42]) for need in needs] == [
         ("permission", "wants", ("answer-request",), "ada asks for permission: Run it?"),
         ("request", "asks", ("answer-request",), "ada asks: Go on?"),
@@ -108,23 +119,27 @@ def test_needs_come_in_their_order_of_urgency():
         ("login", None, (), "Log in with the agent's own program, and t"),
         ("agent", None, (), "Its command fails."),
     ]
-    assert len(needs) == 12 and [need.kind for need in needs.first(3)] == ["permission", "request", "day_budget"]
+    assert len(needs) == 12 and [need.kind for need in needs.list_most_urgent(3)] == [
+        "permission",
+        "request",
+        "day_budget",
+    ]
     assert [need.command for need in needs][:5:2] == [
         "swoosh task show wants",
         "swoosh task answer asked 'your answer'",
         "swoosh task retry failed",
     ]
-    assert needs.first(1)[0].kind == "permission"
+    assert needs.list_most_urgent(1)[0].kind == "permission"
 
 
 def test_a_key_stays_while_the_event_lasts_and_changes_with_the_next():
     def keys(tasks, now_ms=NOW):
-        return {need.key for need in Needs(source(tasks, now_ms=now_ms)) if need.kind != "login"}
+        return {need.key for need in BoardNeeds(source(tasks, now_ms=now_ms)) if need.kind != "login"}
 
     heartbeats = {name: replace(each, expires_ms=NOW + 9, note="busy") for name, each in TROUBLED.items()}
     assert keys(TROUBLED) == keys(heartbeats, NOW + 5_000) and len(keys(TROUBLED)) == 8
     again = {name: replace(each, claims=2, since_ms=each.since_ms - 1) for name, each in TROUBLED.items()}
-    again["asks"] = replace(TROUBLED["asks"], request=AgentRequest(2, "question", "Go on?"))
+    again["asks"] = replace(TROUBLED["asks"], request=AgentInputRequest(2, "question", "Go on?"))
     assert keys(TROUBLED).isdisjoint(keys(again))
 
 
@@ -133,10 +148,10 @@ def test_a_key_stays_while_the_event_lasts_and_changes_with_the_next():
     [
         ({}, [], True),
         ({}, [REVIEWER], False),
-        ({}, [LocalAgent("bo", Activity.PAUSED, NOW, reviews=True, cause=AttemptCause.LIMIT)], False),
-        ({}, [LocalAgent("bo", Activity.PAUSED, NOW, reviews=True, cause=AttemptCause.LOGIN)], True),
-        ({}, [LocalAgent("bo", Activity.STOPPED, NOW, reviews=True)], True),
-        ({}, [LocalAgent("bo", Activity.IDLE, NOW)], True),
+        ({}, [LocalAgent("bo", AgentActivity.PAUSED, NOW, reviews=True, cause=AttemptCause.LIMIT)], False),
+        ({}, [LocalAgent("bo", AgentActivity.PAUSED, NOW, reviews=True, cause=AttemptCause.LOGIN)], True),
+        ({}, [LocalAgent("bo", AgentActivity.STOPPED, NOW, reviews=True)], True),
+        ({}, [LocalAgent("bo", AgentActivity.IDLE, NOW)], True),
         ({"holds": ("a secret",)}, [REVIEWER], True),
         ({"attempts": (attempt("question", "bo", role="review"),)}, [REVIEWER], True),
         ({"attempts": (attempt("failed", "bo"),), "authors": {"key-bo": 1}}, [REVIEWER], True),
@@ -154,15 +169,17 @@ def test_a_submission_needs_a_person_unless_an_agent_will_review_it(members, age
 def test_a_delay_needs_a_person_once_it_lasts_and_a_broken_target_is_told_once():
     delayed = dict.fromkeys("ab", TROUBLED["delayed"])
     assert kinds(source(delayed, now_ms=NOW - 1)) == []
-    assert [need.title for need in Needs(source(delayed))] == ["2 tasks cannot be merged"]
+    assert [need.title for need in BoardNeeds(source(delayed))] == ["2 tasks cannot be merged"]
     assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target"]
 
 
 def test_delays_are_grouped_by_their_code_and_left_out_if_a_warning_explains_them():
-    delayed = {name: task("ACCEPTED", delay=f"{name} waits", delay_cause=Problem.REPOSITORY_ERROR) for name in "ab"}
-    assert [need.tasks for need in Needs(source(delayed))] == [["a", "b"]]
+    delayed = {
+        name: task("ACCEPTED", delay=f"{name} waits", delay_cause=MergerProblem.REPOSITORY_ERROR) for name in "ab"
+    }
+    assert [need.tasks for need in BoardNeeds(source(delayed))] == [["a", "b"]]
     assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target", "merge"]
-    warned = MergeQueue(warnings=(MergeWarning(Problem.REPOSITORY_ERROR, "the disk is full"),))
+    warned = MergeQueue(warnings=(MergeWarning(MergerProblem.REPOSITORY_ERROR, "the disk is full"),))
     assert kinds(source(delayed, queue=warned)) == ["repository_error"]
 
 
@@ -171,19 +188,21 @@ def test_outcomes_that_cost_no_try_reach_a_person_in_the_end():
         return task(wait=Wait("unavailable", "429"), attempts=(attempt("unavailable", cause="limit"),) * times)
 
     assert kinds(source({"a": limited(1)})) == []
-    stuck, outage = Needs(source({"a": limited(10), "b": task("STUCK", wait=Wait("no_progress", "it conflicts"))}))
+    stuck, outage = BoardNeeds(source({"a": limited(10), "b": task("STUCK", wait=Wait("no_progress", "it conflicts"))}))
     assert stuck.sentence == "Too many attempts have made no progress. The last one: It conflicts."
     assert (outage.kind, outage.command) == ("outage", "swoosh task show a")
 
 
 def test_a_local_agent_knows_better_than_the_board_whether_it_is_logged_in():
-    assert kinds(source({"login": TROUBLED["login"]}, agents=[LocalAgent("ada", Activity.WORKING, NOW)])) == []
+    assert kinds(source({"login": TROUBLED["login"]}, agents=[LocalAgent("ada", AgentActivity.WORKING, NOW)])) == []
 
 
 def test_all_is_done_only_if_every_task_is_finished():
     finished = {"a": task("MERGED"), "b": task("DROPPED")}
-    assert all_done(source({})) is None and all_done(source(finished | {"c": task()})) is None
-    first, later = (all_done(source(tasks)) for tasks in (finished, finished | {"c": task("MERGED", since_ms=NOW)}))
+    assert build_all_done_notice(source({})) is None and build_all_done_notice(source(finished | {"c": task()})) is None
+    first, later = (
+        build_all_done_notice(source(tasks)) for tasks in (finished, finished | {"c": task("MERGED", since_ms=NOW)})
+    )
     assert first.sentence == "1 merged, 1 dropped." and first.key != later.key
     assert kinds(source(finished, **SPENT)) == []
 
@@ -211,8 +230,11 @@ def test_a_card_is_blocked_only_while_it_waits():
 def test_agents_come_from_claims_and_from_this_process():
     tasks = {"a": task("CLAIMED", agent="w-10", note="old"), "b": task("CLAIMED", agent="far", expires_ms=NOW)}
     tasks |= {"c": TROUBLED["asks"], "d": task("DONE")}
-    agents = [LocalAgent("w-10", Activity.WORKING, NOW, "a", "edits a.py"), LocalAgent("w-2", Activity.IDLE, NOW)]
-    agents.append(LocalAgent("bo", Activity.REVIEWING, NOW, "d", reviews=True))
+    agents = [
+        LocalAgent("w-10", AgentActivity.WORKING, NOW, "a", "edits a.py"),
+        LocalAgent("w-2", AgentActivity.IDLE, NOW),
+    ]
+    agents.append(LocalAgent("bo", AgentActivity.REVIEWING, NOW, "d", reviews=True))
     board = view("board", source(tasks, TaskRules(paused=AgentPause(NOW, now=True)), agents=agents))
     assert [(each.name, each.status.text, each.task and each.task.id, each.detail) for each in board.agents] == [
         ("ada", "Waits for you", "c", "Go on?"),
@@ -242,7 +264,7 @@ def test_the_answers_about_a_large_board_stay_small():
     states = ("OPEN", "CLAIMED", "DONE", "ACCEPTED", "MERGED", "STUCK", "DROPPED")
     some = [task(state, used=UsageTotal(Usage(1), 1), attempts=(attempt(),), after=("root",)) for state in states]
     board = source({"root": task(), **{f"t{number}": some[number % 7] for number in range(3_000)}})
-    for name in VIEWS:
+    for name in VIEW_NAMES:
         assert len(msgspec.json.encode(view(name, board, task="root"))) < 150_000, name
 
 
@@ -306,15 +328,17 @@ def test_no_view_passes_on_control_characters():
         "past_verdicts": (PastVerdict(1, bad, "key", "reject", NOW, bad, (LineComment(bad, 1, bad, bad),)),),
     }
     tasks = {state.lower(): task(state, **members) for state in ("OPEN", "DONE", "STUCK", "DROPPED")}
-    tasks["claimed"] = task("CLAIMED", **members, request=AgentRequest(1, "question", bad, bad, (Choice("y", bad),)))
+    tasks["claimed"] = task(
+        "CLAIMED", **members, request=AgentInputRequest(1, "question", bad, bad, (Choice("y", bad),))
+    )
     tasks["accepted"] = task("ACCEPTED", **members, after=("open",))
     more = {
         "names": {"key": bad},
-        "agents": [LocalAgent(bad, Activity.STOPPED, NOW, detail=bad)],
-        "notices": [Notice(NoticeKind.PLAN_FILE, bad, bad, None, bad, bad)],
+        "agents": [LocalAgent(bad, AgentActivity.STOPPED, NOW, detail=bad)],
+        "notices": [UserNotice(NoticeKind.PLAN_FILE, bad, bad, None, bad, bad)],
     }
     board = source(tasks, TaskRules(target=bad, check=bad), MergeQueue(target_failure=bad), **more)
-    sent = msgspec.json.encode([view(name, board, task=each) for name in VIEWS for each in tasks]).decode()
+    sent = msgspec.json.encode([view(name, board, task=each) for name in VIEW_NAMES for each in tasks]).decode()
     assert [each for each in ("\\u001b", "\\u0007", "\u202e", "\\r") if each in sent] == []
 
 
@@ -360,7 +384,7 @@ def test_of_a_long_chain_the_part_around_the_present_work_is_shown():
     states = ["MERGED"] * 1_000 + ["CLAIMED"] + ["OPEN"] * 999
     board = source({f"t{at}": task(state, after=(f"t{at - 1}",) * bool(at)) for at, state in enumerate(states)})
     found = view("graph", board)
-    assert {"t999", "t1000", "t1001"} <= places(found).keys() and found.layers < 2 * graph.LAYERS_MAX
+    assert {"t999", "t1000", "t1001"} <= places(found).keys() and found.layers < 2 * graph.GRAPH_DISTANCE_MAX
     assert found.left_out == 2_000 - len(found.nodes) and sum(node.hidden for node in found.nodes) == 2
     assert {"t4", "t5", "t6", "t1000"} <= places(view("graph", board, task="t5")).keys()
 
@@ -404,7 +428,7 @@ PULL = PullRequest(4, "https://forge.example/team/atlas/pulls/4", WORK)
 def test_open_pull_requests_are_one_need_and_a_declined_task_is_one_of_its_own():
     declined = task("STUCK", wait=Wait("declined", "grace closed it: no"), pull_request=replace(PULL, state="closed"))
     of = source({"a": task("ACCEPTED", pull_request=PULL), "b": task("ACCEPTED", pull_request=PULL), "c": declined})
-    assert [(need.kind, need.title) for need in Needs(of)] == [
+    assert [(need.kind, need.title) for need in BoardNeeds(of)] == [
         ("declined", "Write it"),
         ("pull_requests", "2 pull requests are open"),
     ]
