@@ -2455,6 +2455,7 @@ components:
               properties:
                 Delivery: {$ref: "#/components/schemas/Delivery"}
             queue: {type: object, description: "As `Tasks.Queue` in `/state`"}
+            council: {type: object, description: "Only if a council works on the board: its `phase`, `cycle`, `plan`, `seats` and the `openings` of its windows, at the node's time `now_ms`. `version` does not cover it"}
             tasks:
               description: "The tasks by id, in the form of `Tasks.Entries` in `/state`. The value is null for a task that is in the caller's version but not in this one"
               type: object

@@ -209,7 +209,7 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
         if self.plan is None or name not in self.plan.tasks:
             return Obstacle.PLAN
         last = task.past_verdicts[-1] if task.past_verdicts else None
-        if last is not None and last.verdict == "reject" and last.given_ms > self.plan.locked_ms:
+        if last is not None and (last.verdict, last.cycle) == ("reject", self.cycle):
             return Obstacle.REJECTED
         if self.phase != "WORK":
             return Obstacle.PHASE
@@ -226,6 +226,10 @@ class BoardCouncil(msgspec.Struct, frozen=True, kw_only=True):
             return False
         if self.find_obstacle(name, task) not in (None, Obstacle.WINDOW):
             return False
+        return self.has_available_worker(task)
+
+    def has_available_worker(self, task: BoardTask) -> bool:
+        """Say whether a member who should take the task can work now."""
         return any(seat.attendance is Attendance.AVAILABLE for seat in self.list_preferred_workers(task))
 
     def list_preferred_workers(self, task: BoardTask) -> list[Seat]:

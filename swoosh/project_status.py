@@ -7,22 +7,27 @@ and no rule reads it.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 from typing import Any
 
 import msgspec
 
 from swoosh import canonical, retry_hints
+from swoosh.board_council import BoardCouncil
 from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart
+from swoosh.council_description import describe_council
 from swoosh.council_review import CouncilReview
+from swoosh.council_waits import CouncilWaits
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, ProjectRegions, Task
+from swoosh.wait_reasons import ResponsibleParty, SuggestedCommand, WaitReason, count_tasks, join_names
 
-_LISTED_NAMES_MAX = 4
+FIRST_TASKS = "tasks, or a council"
+"""A project that has never been used waits for this."""
 
 
 class ProjectCondition(StrEnum):
@@ -36,50 +41,6 @@ class ProjectCondition(StrEnum):
     HELD = "held"
     CLOSED = "closed"
     ERASED = "erased"
-
-
-class ResponsibleParty(StrEnum):
-    """Names the party that must act next."""
-
-    OPERATOR = "operator"
-    ADMIN = "admin"
-    POLICY_SIGNER = "policy signer"
-    AGENTS = "agents"
-    MEMBERS = "members"
-    ELECTORS = "electors"
-    HELPER = "helper"
-    LEADER = "leader"
-    EFFECT_RECEIVER = "effect receiver"
-    CLOCK = "clock"
-
-
-_HUMAN_PARTIES = (ResponsibleParty.OPERATOR, ResponsibleParty.ADMIN, ResponsibleParty.POLICY_SIGNER)
-
-
-class SuggestedCommand(msgspec.Struct, frozen=True):
-    """Holds a command that a person can run, and its purpose."""
-
-    purpose: str
-    command: str
-
-
-class WaitReason(msgspec.Struct, frozen=True):
-    """Describes one thing that a project waits for. ``what`` completes the sentence "It waits for …".
-
-    ``step`` is the transition that ends the wait, if there is a single one. ``opens_in_ms`` is set while the window of
-    that transition is closed.
-    """
-
-    what: str
-    who: ResponsibleParty
-    step: str | None = None
-    remedies: tuple[SuggestedCommand, ...] = ()
-    opens_in_ms: int | None = None
-
-    @property
-    def needs_person(self) -> bool:
-        """Return whether the wait ends only when a person acts."""
-        return self.who in _HUMAN_PARTIES
 
 
 class ProjectStatus(msgspec.Struct, frozen=True):
@@ -144,6 +105,9 @@ class _WaitFinder:
             resume = SuggestedCommand("To resume them", self._format_command("resume"))
             yield WaitReason("the end of its agents' pause", ResponsibleParty.OPERATOR, "AGENTS_RESUMED", (resume,))
         yield from self._iter_degraded_environment_waits()
+        if on_board := describe_council(regions, self._registry, self._now_ms):
+            yield from self._list_board_council_waits(on_board)
+            return
         has_council = regions.council.phase != "PLAN_ROLES" or regions.meta.formation or regions.meta.planned_roles
         if has_council:
             yield from self._iter_life_cycle_waits()
@@ -151,7 +115,7 @@ class _WaitFinder:
         if not has_council and not regions.tasks.entries:
             add = SuggestedCommand("To add a task", self._format_command("task", "add", "Say what should be done"))
             council = SuggestedCommand("To elect a council instead", "swoosh transitions COUNCIL_PROFILES_LOADED")
-            yield WaitReason("tasks, or a council", ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
+            yield WaitReason(FIRST_TASKS, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
 
     def replace_if_window_never_opens(self, awaited: WaitReason) -> WaitReason:
         """If the tidal schedule never opens the window of the awaited transition, return a wait for a new schedule
@@ -284,7 +248,7 @@ class _WaitFinder:
         council = self._regions.council
         if open_roles := [role for role in council.planned_roles if role not in council.claims]:
             return WaitReason(
-                f"claims to its open roles: {_format_name_list(open_roles)}",
+                f"claims to its open roles: {join_names(open_roles)}",
                 ResponsibleParty.AGENTS,
                 "COUNCIL_ROLE_CLAIMED",
             )
@@ -326,6 +290,18 @@ class _WaitFinder:
             who = ResponsibleParty.EFFECT_RECEIVER if environment.assets else ResponsibleParty.HELPER
             yield WaitReason("its degraded environment to be healthy again", who, step)
 
+    def _list_board_council_waits(self, council: BoardCouncil) -> list[WaitReason]:
+        """Return the waits of a council on the board. Its tools and environment are checked after its trial run."""
+        board, preparations = self._regions.tasks, list(self._iter_ingestion_waits())
+        if not council.has_election_begun:
+            preparations += self._iter_council_waits()
+        elif council.is_elected and council.has_passed_trial(board.rules):
+            preparations += [*self._iter_council_waits(), *self._iter_environment_waits()]
+        unfinished = (name for name, _ in board.iter_unfinished_tasks())
+        waits = CouncilWaits(self._id, council, board.rules, board.entries, unfinished).list_all(preparations)
+        is_degraded = self._regions.environment.phase == "DEGRADED"
+        return [each for each in waits if not (is_degraded and each.step in ("EXECUTION_BEGUN", "CYCLE_PLAN_LOCKED"))]
+
     # --- the cycle ----------------------------------------------------------------------------------------------------
 
     def _iter_running_plan_waits(self) -> Iterator[WaitReason]:
@@ -357,7 +333,7 @@ class _WaitFinder:
         if unclaimed:
             step = "EXECUTION_TASK_CLAIMED"
             yield WaitReason(
-                f"claims to {_tasks(unclaimed)}",
+                f"claims to {count_tasks(unclaimed)}",
                 ResponsibleParty.MEMBERS,
                 step,
                 listing,
@@ -365,7 +341,7 @@ class _WaitFinder:
             )
         if claimed:
             yield WaitReason(
-                f"the results of {_tasks(claimed)}", ResponsibleParty.MEMBERS, "EXECUTION_TASK_COMPLETED", listing
+                f"the results of {count_tasks(claimed)}", ResponsibleParty.MEMBERS, "EXECUTION_TASK_COMPLETED", listing
             )
         if not unclaimed and not claimed:
             yield self._describe_helper_wait("its review to begin", "EXECUTION_REVIEW_OPENED")
@@ -378,7 +354,7 @@ class _WaitFinder:
             return self._describe_helper_wait("its reviewed work to be accepted", "EXECUTION_APPROVED")
         if rejected := sum(map(review.is_rejected, undecided)):
             return self._describe_helper_wait(
-                f"the reopening of {_tasks(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED"
+                f"the reopening of {count_tasks(rejected, 'rejected')}", "EXECUTION_REVIEW_REJECTED"
             )
         step = "EXECUTION_APPROVAL_RECORDED"
         has_begun = any(not verdict.by_operator for task in tasks for verdict in task.verdicts.values())
@@ -391,7 +367,9 @@ class _WaitFinder:
                 0, SuggestedCommand("First, an admin activates the new statechart", "swoosh upgrade activate")
             )
         members_can_decide = has_begun and any(review.has_reviewers_left(task) for task in undecided)
-        what = f"verdicts on {_tasks(len(undecided))}" + ("" if has_begun else ", which no member has begun to review")
+        what = f"verdicts on {count_tasks(len(undecided))}" + (
+            "" if has_begun else ", which no member has begun to review"
+        )
         who = ResponsibleParty.MEMBERS if members_can_decide else ResponsibleParty.OPERATOR
         return WaitReason(what, who, step, tuple(remedies), self._compute_ms_until_window_opens(step))
 
@@ -412,10 +390,10 @@ class _WaitFinder:
         listing = (SuggestedCommand("To see them", self._format_command("tasks")),)
         if count := board.entries.count(_needs_human_decision):
             decide = SuggestedCommand("To go through them", self._format_command("review"))
-            yield WaitReason(f"a decision about {_tasks(count)}", ResponsibleParty.OPERATOR, None, (decide,))
+            yield WaitReason(f"a decision about {count_tasks(count)}", ResponsibleParty.OPERATOR, None, (decide,))
         for test, what, who, step in _BOARD_WAITS:
             if count := board.entries.count(test):
-                yield WaitReason(what.format(_tasks(count)), who, step, listing)
+                yield WaitReason(what.format(count_tasks(count)), who, step, listing)
 
     # --- shared -------------------------------------------------------------------------------------------------------
 
@@ -466,15 +444,6 @@ class _WaitFinder:
         return shlex.join(
             ("swoosh", "propose", step, "--project", project or self._id, "--inputs", canonical.encode(inputs).decode())
         )
-
-
-def _tasks(count: int, adjective: str = "") -> str:
-    return " ".join(filter(None, (str(count), adjective, "task" if count == 1 else "tasks")))
-
-
-def _format_name_list(names: Sequence[str]) -> str:
-    more = len(names) - _LISTED_NAMES_MAX
-    return ", ".join(names[:_LISTED_NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
 
 
 def _is_open(task: Task | BoardTask) -> bool:

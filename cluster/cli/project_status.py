@@ -9,7 +9,8 @@ import msgspec
 
 from swoosh.client import Client, Rejected
 from swoosh.hlc import duration_text
-from swoosh.project_status import ProjectCondition, ProjectStatus, ResponsibleParty, WaitReason
+from swoosh.project_status import FIRST_TASKS, ProjectCondition, ProjectStatus
+from swoosh.wait_reasons import ResponsibleParty, WaitReason
 
 MAX_PROJECTS_SHOWN = 10
 
@@ -70,9 +71,7 @@ def format_attention_lines(rows: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 def is_project_unused(status: ProjectStatus) -> bool:
     """Return whether a project only waits for its first tasks, as the project `default` does in most clusters."""
-    return status.condition is ProjectCondition.RUNNING and [each.step for each in status.waiting_for] == [
-        "TASKS_ADDED"
-    ]
+    return status.condition is ProjectCondition.RUNNING and [each.what for each in status.waiting_for] == [FIRST_TASKS]
 
 
 def summarize_awaited_items(status: ProjectStatus | None) -> str | None:

@@ -24,11 +24,13 @@ from cluster.agents.policy.reports.report import build_need_entries, format_need
 from cluster.agents.policy.reports.result_text import REVIEW_MERGED_COMMAND
 from cluster.agents.policy.status.result import UntakenWorkSummary, format_submission_evidence, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
+    Approved,
     EndedWithQuestion,
     InReview,
     PlanProposed,
     RunningAgentAsks,
     derive_awaiting_input_status,
+    derive_task_status,
 )
 from cluster.agents.policy.status.task_wording import format_diff_command
 from cluster.agents.policy.submissions.unpushed import explain_awaited_push
@@ -353,7 +355,8 @@ def _list_waiting_tasks(board: BoardSnapshot, needs: BoardNeeds, user: str) -> l
 
     Leave out work that the user has judged.
     """
-    in_review = board.list_in_states(TaskState.DONE)
+    submitted = board.list_in_states(TaskState.DONE)
+    in_review = [name for name in submitted if not isinstance(derive_task_status(name, board), Approved)]
     judged = {name for name in in_review if user in board.tasks[name].verdicts}
     urgent = [need.task for need in needs if need.task and need.actions and not need.subject]
     return [name for name in dict.fromkeys([*urgent, *in_review]) if name not in judged]

@@ -19,10 +19,12 @@ from cluster.agents.policy.reports.report import (
     build_need_entries,
     count_tasks_by_state,
     format_state_counts,
+    list_approved,
     list_unchanged_tasks,
 )
 from cluster.agents.policy.status.task_wording import describe_todays_usage
 from cluster.agents.policy.text import to_one_line
+from cluster.agents.policy.views.council import summarize_council
 from cluster.agents.policy.views.needs import BoardNeeds
 from cluster.agents.runner.status import AgentActivity, AgentStatus
 from cluster.cli.messages import to_plain_text
@@ -110,7 +112,10 @@ def render_live_summary(
         count_tasks_by_state(record.tasks),
         len(find_planned_goals(record.board)),
         len(list_unchanged_tasks(record.board)),
+        len(list_approved(record.board)),
     )
+    if record.council:
+        lines.append(Text(summarize_council(record.council), "bold"))
     lines.append(Text(f"Tasks: {counts}", "bold"))
     if today := describe_todays_usage(record.board, record.usage, now_ms):
         lines.append(Text(f"Today: {today}"))

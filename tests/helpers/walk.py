@@ -407,6 +407,11 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "COUNCIL_TOOLING_SYNCED": _tools,
     "COUNCIL_MEMBER_EJECTED": _eject,
     "COUNCIL_REELECTION_CALLED": _reelect,
+    "COUNCIL_BOARD_SET": lambda _: Move("COUNCIL_BOARD_SET", {"on_board": False}),
+    "ENVIRONMENT_TRIAL_RECORDED": lambda at: Move(
+        "ENVIRONMENT_TRIAL_RECORDED", {"setup": at.r.tasks.rules.setup or "", "passed": at.rng.random() < 0.5}
+    ),
+    "TASK_BRANCHES_SET": lambda _: Move("TASK_BRANCHES_SET", {"base": "main"}, signer="pam"),
     "ENVIRONMENT_HEALTHY": _healthy,
     "ENVIRONMENT_DEGRADED": _degrade,
     "EXECUTION_PLAN_LOCKED": _lock,

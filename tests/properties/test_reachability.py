@@ -20,6 +20,7 @@ from chaos.workload.steer import agreement, await_window, drive, step
 from swoosh import wal
 from swoosh.chart import Chart, Transition, load_chart
 from swoosh.outcome import Accepted
+from tests.helpers.board_council import story_with
 from tests.helpers.walk import At, Edge, random_move, taken, walk
 
 KINDS = list(product((1, 3), ("tidal", "backbeat", "always_open")))
@@ -79,6 +80,37 @@ def review_with_a_claimed_task() -> At:
     return at
 
 
+def edges_of_a_council_on_the_board() -> set[Edge]:
+    """Return the edges of a cycle on the board, with replacements in WORK and REVIEW. Walks never choose the board,
+    since their way to the next window needs plans with tasks of their own."""
+    story = story_with("api build")
+
+    def replace(absent: str, replacement: str) -> None:
+        story.announce(absent, lease_ms=0)
+        story.announce(replacement)
+        story.does(replacement, "COUNCIL_SEAT_CLAIMED", role="test", agent=replacement)
+        story.elect()
+
+    replace("carol", "dave")
+    story.advance()
+    story.submit("bob", "api")
+    story.advance()
+    replace("dave", "carol")
+    replace("carol", "dave")
+    replace("dave", "carol")
+    story.judge("alice", "api")
+    story.advance()
+    story.merge("api")
+    story.advance()
+    rows, edges = the_chart().project.transitions, set()
+    replay = Solo(the_chart(), settings=story.solo.genesis.settings)
+    for entry in story.solo.log:
+        before = replay.regions("atlas")
+        for record, _ in replay.feed(*entry).records:
+            edges.add((record.transition_name, getattr(before, rows[record.transition_name].region).phase))
+    return edges
+
+
 @pytest.mark.system
 @pytest.mark.parametrize(
     ("seed", "seats", "source"),
@@ -97,6 +129,7 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     edges that begin there, the least tried ones first."""
     rows = the_chart().project.transitions
     missed, tries = {(row.name, phase) for row in rows.values() for phase in row.sources}, Counter[Edge]()
+    missed -= edges_of_a_council_on_the_board()
     for name in ("EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETED_LATE", "EXECUTION_TASK_RELEASED"):
         missed.difference_update(towards(review_with_a_claimed_task(), rows[name]))
     for seed, seats, source in WALKS:

@@ -85,7 +85,8 @@ def apply_board_snapshot(record: RunRecord, snapshot: FullBoardSnapshot, now_ms:
     """Return a copy of the record that contains the current board."""
     rules, tasks = snapshot.board
     queue, usage, pools = snapshot.queue, snapshot.usage, dict(snapshot.pools)
-    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=queue, usage=usage, pools=pools)
+    record = replace(record, rules=rules, tasks=tasks, council=snapshot.board.council)
+    return replace(record, as_of_ms=now_ms, queue=queue, usage=usage, pools=pools)
 
 
 async def build_current_report(home: Home, clock: Clock) -> RunReport:

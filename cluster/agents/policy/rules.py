@@ -100,7 +100,10 @@ def find_sufficiently_approved_tasks(board: BoardSnapshot, approvals: int, revok
     """List the waiting submissions that have enough approvals, now that only this many are needed.
 
     The approval of a revoked key does not count. A held submission is never listed, because a person must look at it.
+    Neither is one in a council, which counts the approvals in REVERB.
     """
+    if board.council:
+        return []
     return [
         name
         for name in board.list_in_states(TaskState.DONE)

@@ -8,6 +8,7 @@ import { erasedNotice, erasureOf } from "./erased.js";
 import { onBoard, selectCards } from "./feed.js";
 import { plural, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
+import { lifeSection, readCycles } from "./life.js";
 import { needsSection } from "./needs.js";
 import { local, read } from "./node.js";
 import { followResult, resultSection, seriousCount } from "./result.js";
@@ -23,6 +24,8 @@ export function mount(place, { project, query }) {
   let result = null;
   let erasure = null;
   let hasCouncilTasks = false;
+  let cycles = []; // that a council on the board has ended
+  let cyclesReadAt = null; // the number of the cycle in which they were read
   let limits = {}; // of the columns in which somebody asked for more
   const unfolded = new Set(); // the names of the lists that are shown in full
 
@@ -46,15 +49,17 @@ export function mount(place, { project, query }) {
   const heading = () => element("h1", { class: "visually-hidden" }, `The board of ${project}`);
   const draw = () => {
     if (erasure) return render(place, heading(), erasedNotice(erasure));
-    if (hasCouncilTasks && !board.progress.total) return render(place, heading(), councilNotice(project));
-    const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(board);
+    if (hasCouncilTasks && !board.progress.total && !board.council)
+      return render(place, heading(), councilNotice(project));
+    const life = board.council && !query.q && lifeSection(board, cycles, folding("cycles"));
+    const work = board.progress.total ? columnsSection(board, query, showMore) : !board.council && beginning(board);
     const needs =
       (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
     const pause = board.pause && !board.needs.some((need) => need.actions.includes("resume")) && pauseNotice(board);
     const merged = result && !query.q && resultSection(result, project, folding("result"));
     const isAgentWaiting = board.needs.some((need) => need.request);
     const top = merged && board.needs_total && seriousCount(result) && !isAgentWaiting ? [merged, needs] : [needs, merged];
-    const main = element("div", { class: "board-main" }, pause, top, work);
+    const main = element("div", { class: "board-main" }, pause, life, top, work);
     const side = element("div", { class: "board-side" }, agentsSection(board, folding("agents")), queueSection(board));
     render(place, heading(), main, side);
   };
@@ -69,6 +74,16 @@ export function mount(place, { project, query }) {
     if (hasCouncilTasks && board) draw();
   };
 
+  const followCycles = async (cycle) => {
+    if (cycle === cyclesReadAt) return;
+    cyclesReadAt = cycle;
+    const ended = await readCycles(project).catch(() => null);
+    if (cycle !== cyclesReadAt) return;
+    if (!ended || (ended[0]?.Cycle ?? cycle) < cycle - 1) cyclesReadAt = null; // the next answer about the board tries again
+    cycles = ended ?? cycles;
+    if (board) draw();
+  };
+
   place.classList.add("board");
   const stopListening = onBoard((news) => {
     if (news.failure && !news.failure.isOutage) render(place, heading(), unreadable(project, news.failure));
@@ -76,6 +91,7 @@ export function mount(place, { project, query }) {
     const isNewlyEmpty = !news.board.progress.total && board?.progress.total !== 0;
     board = news.board;
     draw();
+    if (board.council?.cycle > 1) followCycles(board.council.cycle);
     if (isNewlyEmpty) erasureOf(project).then(showErasure);
     if (isNewlyEmpty) read("council/tasks", { project, limit: 0, ...local() }).then(showCouncil, () => {});
   });

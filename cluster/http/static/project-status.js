@@ -18,7 +18,8 @@ export function statusLine({ condition, waiting_for: waits }) {
   return [word, waits.length > 0 && `Waits for ${awaitedText(waits[0])}${more}`].filter(Boolean).join(". ");
 }
 
-function awaitedText({ what, who, opens_in_ms: opensInMs }) {
+/** What is awaited and from whom, and when its window opens. */
+export function awaitedText({ what, who, opens_in_ms: opensInMs }) {
   const window = opensInMs && `its window opens in ${duration(opensInMs + 999)}`;
   return `${what} (${[who !== "clock" && `from: ${who}`, window].filter(Boolean).join("; ")})`;
 }

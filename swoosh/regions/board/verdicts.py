@@ -131,7 +131,8 @@ def judge_task_v5(c: Context) -> Mapping[str, Any]:
     has_council, signature = bool(c.regions.council.board), UNSET if is_rejection else sent.signature or UNSET
     by_operator = (has_council and is_operator) or UNSET
     verdicts[c.principal] = Review(sent.verdict, sent.reason, signature, by_operator, councils.find_signers_role(c))
-    given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change)
+    cycle = c.regions.cycle if has_council and c.regions.execution.plan else UNSET
+    given = replace(make_past_verdict(c, sent.verdict, c.principal), base=task.base, change=task.change, cycle=cycle)
     judged = replace(task, verdicts=verdicts, past_verdicts=append_past_verdict(task, given))
 
     if is_rejection:

@@ -24,7 +24,8 @@ class PastVerdict(StateValue, frozen=True):
     """Records the verdict of the principal ``by`` on the submission ``commit``, which was made in attempt number
     ``attempt``.
 
-    Statechart 6 adds the submission's ``base``, and the id of its ``change``.
+    Statechart 6 adds the submission's ``base``, and the id of its ``change``. Statechart 7 adds the ``cycle`` of a
+    council on the board, if a plan was locked.
     """
 
     attempt: int
@@ -36,3 +37,4 @@ class PastVerdict(StateValue, frozen=True):
     comments: tuple[LineComment, ...] = ()
     base: str | msgspec.UnsetType = msgspec.UNSET
     change: str | msgspec.UnsetType = msgspec.UNSET
+    cycle: int | msgspec.UnsetType = msgspec.UNSET

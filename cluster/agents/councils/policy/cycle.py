@@ -14,7 +14,7 @@ from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.text import format_count_with_noun
 from swoosh import limits
-from swoosh.board_council import Attendance, BoardCouncil, Obstacle, Opening, is_running
+from swoosh.board_council import BoardCouncil, Obstacle, Opening, is_running
 from swoosh.client.task_index import sort_by_rank
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, TaskState
@@ -151,11 +151,7 @@ def _list_claimable(snapshot: FullBoardSnapshot, council: BoardCouncil) -> list[
             board, PresentWorkers.from_announced_pools(snapshot.pools, council.now_ms)
         )
     )
-    return [name for name, task in tasks if not task.goal and _has_available_worker(council, task)]
-
-
-def _has_available_worker(council: BoardCouncil, task: BoardTask) -> bool:
-    return any(seat.attendance is Attendance.AVAILABLE for seat in council.list_preferred_workers(task))
+    return [name for name, task in tasks if not task.goal and council.has_available_worker(task)]
 
 
 def _is_moving(snapshot: FullBoardSnapshot, council: BoardCouncil, task: BoardTask) -> bool:

@@ -41,7 +41,7 @@ class Standby:
 def choose_seat(
     council: BoardCouncil, principal: str, agent: str, role: str | None = None
 ) -> Seated | ClaimSeat | Standby:
-    """Decide what an agent does that wants ``role``, or any role. Required roles come before optional ones."""
+    """Decide what an agent does that wants ``role``, or any role. Open roles come first, and of those the required."""
     if own := next((seat for seat in council.seats if seat.principal == principal), None):
         return Seated(own.role)
     if council.is_held:
@@ -53,7 +53,7 @@ def choose_seat(
         return Standby(
             f"the council has no role {role}; its roles are {', '.join(seat.role for seat in council.seats)}"
         )
-    for seat in wanted:
+    for seat in sorted(wanted, key=lambda seat: seat.attendance is not Attendance.OPEN):
         if (seat.role, principal) not in council.removed and (claim := _claim(council, seat, agent)):
             return claim
     if role is None:

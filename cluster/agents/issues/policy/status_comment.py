@@ -21,6 +21,7 @@ from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_f
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
+    Approved,
     AwaitingForgeMerge,
     BeingChecked,
     CompletedWithoutMerge,
@@ -166,6 +167,8 @@ def _format_headline(task: BoardTask, found: TaskStatus) -> str:
             return "this waits for an answer"
         case InReview() | PlanProposed():
             return f"{agent} has done this, and the work is in review"
+        case Approved():
+            return f"the work of {agent} is approved"
         case AwaitingForgeMerge(is_draft=True):
             return f"the pull request with the work of {agent} is a draft that waits for other tasks"
         case AwaitingForgeMerge():
@@ -244,7 +247,7 @@ def _format_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatu
                 "To have the work changed, review the pull request. Comments here reach an agent only together "
                 "with such a review."
             )
-        case InReview() | QueuedForMerge() | MergeDelayed():
+        case InReview() | Approved() | QueuedForMerge() | MergeDelayed():
             return "Comments here reach an agent only if the work is sent back."
         case _:
             return f"Comment to tell the agent something, or close the issue to drop the task. {_WRITE_ACCESS_NOTICE}"

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 from cluster.agents.policy.plans.goals import describe_goal_status
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
+    Approved,
     AwaitingForgeMerge,
     BeingChecked,
     CompletedWithoutMerge,
@@ -60,6 +61,8 @@ def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSna
     if task.state == TaskState.OPEN:
         return has_moved and not (old.state == TaskState.CLAIMED and old.agent in agents)
     match derive_task_status(name, before), derive_task_status(name, after):
+        case was, Approved():
+            return not isinstance(was, Approved)
         case _, AgentWorking() | InReview(holds=()) if task.agent in agents:
             return False
         case _ if has_moved:
@@ -97,6 +100,8 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
             return f"{agent} has done {name}; {why} (`swoosh task show {name}`)"
         case InReview():
             return f"{agent} has done {name}; somebody else must look at it"
+        case Approved():
+            return f"{name} is {why}"
         case GoalPlanned():
             return describe_goal_status(name, task)
         case CompletedWithoutMerge():

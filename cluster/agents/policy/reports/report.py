@@ -24,6 +24,7 @@ from cluster.agents.policy.reports.result_text import (
 from cluster.agents.policy.scheduling.routing import PresentWorkers, build_own_worker_pool
 from cluster.agents.policy.status.result import OutstandingWork, UntakenWorkSummary, summarize_untaken_work
 from cluster.agents.policy.status.task_status import (
+    Approved,
     AwaitingForgeMerge,
     EndedWithQuestion,
     InReview,
@@ -46,8 +47,10 @@ from cluster.agents.policy.status.task_wording import (
 from cluster.agents.policy.status.usage import UsageSummary, summarize_usage
 from cluster.agents.policy.tasks.revert import is_reverted
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, format_count_with_noun, format_name_list, to_one_line
+from cluster.agents.policy.views.council import list_waits, summarize_council
 from cluster.agents.policy.views.needs import NOTICE_HEADINGS, BoardNeeds, Need
 from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
+from swoosh.board_council import BoardCouncil
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.client.task_index import IndexedTasks, count_board_tasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
@@ -108,6 +111,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     queue: MergeQueue = MergeQueue()
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = {}
+    council: BoardCouncil | None = None
     started_ms: int = 0
     state: RunState = RunState.RUNNING
     error: str | None = None
@@ -123,7 +127,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def board(self) -> BoardSnapshot:
         """This is the recorded board, with its rules and tasks."""
-        return BoardSnapshot(self.rules, self.tasks)
+        return BoardSnapshot(self.rules, self.tasks, self.council)
 
     @property
     def restart_command(self) -> str:
@@ -179,6 +183,16 @@ class MergedTask(msgspec.Struct, frozen=True):
     altered: bool = False
 
 
+class CouncilReport(msgspec.Struct, frozen=True):
+    """Describes the cycle of a council on the board, its waits, and the ``approved`` tasks that await REVERB."""
+
+    cycle: int
+    phase: str
+    summary: str
+    waiting_for: tuple[str, ...]
+    approved: tuple[str, ...]
+
+
 class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     """Holds the content of `swoosh report`. Its JSON output has these fields.
 
@@ -198,6 +212,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
         take_over: This command brings those commits into the base branch.
         target_outdated: That command would bring back commits that the user has removed from their branch.
         start_first: This command lets the agents go on, if the cluster is not running.
+        council: It describes the life of the project, if a council works on its board.
     """
 
     project: str
@@ -224,6 +239,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     target_outdated: bool = False
     start_first: str | None
     log: str
+    council: CouncilReport | None = None
 
 
 def build_run_report(
@@ -280,7 +296,23 @@ def build_run_report(
         target_outdated=bool(outstanding and outstanding.is_outdated),
         start_first=None if cluster_answers or not source.has_ended else record.restart_command,
         log=log,
+        council=_report_on_council(source),
     )
+
+
+def _report_on_council(source: BoardViewSource) -> CouncilReport | None:
+    """Describe the council, if there is one. After the end of a run, its cycle only waits for the next run."""
+    council = source.board.council
+    if council is None:
+        return None
+    waits = () if source.has_ended else tuple(to_one_line(each.what) for each in list_waits(source))
+    return CouncilReport(council.cycle, council.phase, summarize_council(council), waits, list_approved(source.board))
+
+
+def list_approved(board: BoardSnapshot) -> tuple[str, ...]:
+    """Return the submitted tasks that have their approvals, and that a council accepts in REVERB."""
+    submitted = board.list_in_states(TaskState.DONE) if board.council else ()
+    return tuple(name for name in submitted if isinstance(derive_task_status(name, board), Approved))
 
 
 def _collect_notice_warnings(source: BoardViewSource, started_ms: int) -> Iterator[str]:
@@ -316,13 +348,16 @@ def list_unchanged_tasks(board: BoardSnapshot) -> tuple[str, ...]:
     )
 
 
-def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int) -> str:
+def format_state_counts(counts: Mapping[str, int], planned: int, unchanged: int, approved: int = 0) -> str:
     """Format the numbers of tasks in each state.
 
-    ``planned`` goals and ``unchanged`` tasks are accepted but await no merge, so they are shown separately.
+    ``planned`` goals and ``unchanged`` tasks are accepted but await no merge, so they are shown separately. So are
+    the ``approved`` submissions, which await no review.
     """
     work = {_LABEL_BY_TASK_STATE[TaskState(state)]: count for state, count in counts.items()}
     work[_LABEL_BY_TASK_STATE[TaskState.ACCEPTED]] = counts.get(TaskState.ACCEPTED, 0) - planned - unchanged
+    work[_LABEL_BY_TASK_STATE[TaskState.DONE]] = counts.get(TaskState.DONE, 0) - approved
+    work["approved and waiting for REVERB"] = approved
     work["finished without a change"] = unchanged
     summary = ", ".join(f"{count} {words}" for words, count in work.items() if count) or "none"
     return f"{summary}; {format_count_with_noun(planned, 'goal')} planned" if planned else summary
@@ -381,7 +416,11 @@ def format_run_report(report: RunReport, columns: int | None = None) -> Iterator
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_describe_run_state(report)}{age}"
     if any(report.counts.values()) or not report.removed:
-        yield f"Tasks: {format_state_counts(report.counts, len(report.planned), len(report.unchanged))}."
+        approved = len(report.council.approved) if report.council else 0
+        yield f"Tasks: {format_state_counts(report.counts, len(report.planned), len(report.unchanged), approved)}."
+    if report.council:
+        yield report.council.summary
+        yield from (f"It waits for {what}." for what in report.council.waiting_for)
     if report.removed:
         yield describe_removed_count(report.removed)
     yield from format_read_first_section(report.result, columns)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from cluster.agents.policy.reports.report import build_need_entries, format_need_entries
 from cluster.agents.policy.status.task_status import derive_task_status, waits_for_person
 from cluster.agents.policy.status.task_wording import describe_todays_usage
+from cluster.agents.policy.views.council import summarize_council
 from cluster.agents.policy.views.needs import BoardNeeds
 from cluster.agents.policy.views.source import BoardViewSource
 from swoosh.client.task_index import STATE_DISPLAY_ORDER
@@ -75,7 +76,9 @@ def describe_hidden_tasks(board: BoardSnapshot, shown: Sequence[str]) -> str | N
 
 
 def format_task_list_footer(source: BoardViewSource, shown: Sequence[str]) -> Iterator[str]:
-    """Yield today's usage and the "Needs you" list. Leave out the needs of unfinished tasks that are not ``shown``."""
+    """Yield the council, today's usage and "Needs you", without those of unfinished tasks that are not ``shown``."""
+    if source.board.council:
+        yield summarize_council(source.board.council)
     if today := describe_todays_usage(source.board, source.snapshot.usage, source.now_ms):
         yield f"Today: {today}."
     if entries := list(build_need_entries(BoardNeeds(source), source)):

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.submissions.unpushed import UNPUSHED_REASON_CODE, explain_awaited_push
 from cluster.agents.policy.tasks.revert import is_reverted
@@ -21,7 +21,9 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
     list_unmerged_dependencies,
 )
 from swoosh import budgets
+from swoosh.board_council import BoardCouncil, Obstacle, Seat
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
+from swoosh.council_waits import find_seat_for, is_without_member
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import (
     AgentInputRequest,
@@ -84,6 +86,20 @@ class NoMatchingWorker(Struct, frozen=True):
     """No worker that is present has the task's labels."""
 
     labels: tuple[str, ...]
+
+
+class NoMatchingMember(Struct, frozen=True):
+    """It is for a role that nobody in the council can fill now. ``seat`` is None if the council has no such role."""
+
+    role: str
+    seat: Seat | None
+
+
+class WaitingForCycle(Struct, frozen=True):
+    """A member could take it, but the council's cycle does not allow that now."""
+
+    obstacle: Obstacle
+    last: TaskReturnReason | AnsweredReturn | None
 
 
 class WaitingForConflictingTask(Struct, frozen=True):
@@ -150,6 +166,7 @@ class InReview(Struct, frozen=True):
         needs_person: No agent will review it, even if reviewers are present.
         unpushed: It says where the work is and why, if it awaits its push. With ``is_withheld``, an operator must allow
             that.
+        lacks_reviewers: The council has too few members besides its authors.
     """
 
     holds: tuple[str, ...]
@@ -158,6 +175,11 @@ class InReview(Struct, frozen=True):
     needs_person: bool
     unpushed: str | None = None
     is_withheld: bool = False
+    lacks_reviewers: bool = False
+
+
+class Approved(Struct, frozen=True):
+    """Its submission has the approvals that it needs, and the council accepts it in REVERB."""
 
 
 class QueuedForMerge(Struct, frozen=True):
@@ -229,6 +251,8 @@ OpenStatus = (
     | WaitingForDependencies
     | BlockedAfterGivingUp
     | NoMatchingWorker
+    | NoMatchingMember
+    | WaitingForCycle
     | WaitingForConflictingTask
     | LeftToOtherAgentKinds
 )
@@ -240,6 +264,7 @@ TaskStatus = (
     | AwaitingInputStatus
     | PlanProposed
     | InReview
+    | Approved
     | AcceptedStatus
     | MergedStatus
     | DroppedStatus
@@ -262,7 +287,7 @@ def derive_task_status(
         case TaskState.CLAIMED | TaskState.STUCK:
             return derive_awaiting_input_status(task) or AgentWorking(bool(task.goal))
         case TaskState.DONE:
-            return _derive_submitted_status(task, board.rules)
+            return _derive_submitted_status(task, board.rules, board.council)
         case TaskState.ACCEPTED:
             return _derive_accepted_status(name, board, running)
         case TaskState.MERGED:
@@ -316,24 +341,34 @@ def find_last_return(task: BoardTask) -> TaskReturnReason | AnsweredReturn | Non
 
 def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkers | None) -> OpenStatus:
     task = board.tasks[name]
-    after = task.list_blocking_dependencies(board.tasks)
+    after, council = task.list_blocking_dependencies(board.tasks), board.council
+    workers = workers and members.add_members(board, workers)
     if not after:
+        if council and is_without_member(council, task):
+            return NoMatchingMember(" and ".join(council.roles_for(task)), find_seat_for(council, task))
         if workers and task.labels and not workers.has_pool_with_labels(task.labels):
             return NoMatchingWorker(task.labels)
         if first := scheduler.find_task_to_redo_first(board, name, workers):
             return WaitingForConflictingTask(first)
-        if workers and (kinds := workers.list_preferred_kinds(task)):
+        if workers and not council and (kinds := workers.list_preferred_kinds(task)):
             return LeftToOtherAgentKinds(kinds, find_last_return(task))
     if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED:
         merges = task.wait.until_merges - scheduler.count_finished_tasks(board)
         if after or merges > 0:
             return BlockedAfterGivingUp(task.wait.reason, after, merges)
-    return WaitingForDependencies(after) if after else ReadyToClaim(find_last_return(task))
+    if after:
+        return WaitingForDependencies(after)
+    obstacle = council and council.find_obstacle(name, task)
+    return WaitingForCycle(obstacle, find_last_return(task)) if obstacle else ReadyToClaim(find_last_return(task))
 
 
-def _derive_submitted_status(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
+def _derive_submitted_status(
+    task: BoardTask, rules: TaskRules, council: BoardCouncil | None
+) -> PlanProposed | InReview | Approved:
     if task.goal and task.goal.proposal:
         return PlanProposed(task.goal.proposal)
+    if council and council.is_approved(task, rules):
+        return Approved()
     latest: dict[str, Attempt] = {}
     for each in task.attempts or ():
         if (each.role, each.number) == (AttemptRole.REVIEW, task.claims) and each.owner not in task.verdicts:
@@ -341,8 +376,11 @@ def _derive_submitted_status(task: BoardTask, rules: TaskRules) -> PlanProposed 
             latest[each.owner] = each
     undecided = [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
     spent = budgets.task_spent(rules, task)
-    needs_person = scheduler.needs_a_person(task, rules)
-    return InReview(task.holds or (), undecided, spent, needs_person, explain_awaited_push(task), task.is_withheld)
+    needs_person = scheduler.needs_a_person(task, rules, council)
+    lacks_reviewers = council is not None and council.lacks_reviewers(task, rules)
+    return InReview(
+        task.holds or (), undecided, spent, needs_person, explain_awaited_push(task), task.is_withheld, lacks_reviewers
+    )
 
 
 def _derive_accepted_status(name: str, board: BoardSnapshot, running: RunningCheck | None) -> AcceptedStatus:

@@ -17,6 +17,7 @@ from cluster.agents.policy.status.result import format_submission_evidence
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
     AnsweredReturn,
+    Approved,
     AwaitingForgeMerge,
     BeingChecked,
     BlockedAfterGivingUp,
@@ -28,6 +29,7 @@ from cluster.agents.policy.status.task_status import (
     LeftToOtherAgentKinds,
     MergeDelayed,
     MergedStatus,
+    NoMatchingMember,
     NoMatchingWorker,
     OutOfTries,
     PlanProposed,
@@ -39,6 +41,7 @@ from cluster.agents.policy.status.task_status import (
     TaskReturnReason,
     TaskStatus,
     WaitingForConflictingTask,
+    WaitingForCycle,
     WaitingForDependencies,
     derive_task_status,
 )
@@ -57,6 +60,7 @@ from cluster.agents.policy.text import (
     to_short_line,
 )
 from swoosh import budgets, limits
+from swoosh.board_council import Obstacle
 from swoosh.client.check_status import MergedCheckStatus
 from swoosh.hlc import duration_text, format_timestamp
 from swoosh.state import (
@@ -100,6 +104,12 @@ _LABEL_BY_WAIT_CAUSE: Mapping[str, str] = {
     WaitCause.DECLINED: "declined",
     WaitCause.NO_PROGRESS: "making no progress",
 }
+_OBSTACLES: Mapping[Obstacle, str] = {
+    Obstacle.ROLE: "waits for the election of the council",
+    Obstacle.RECOVERY: "waits for a majority of the council to be present",
+    Obstacle.WINDOW: "waits for the work window",
+}
+"""Every other obstacle ends with the next plan."""
 
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
@@ -130,6 +140,14 @@ def explain_status_wait(status: TaskStatus) -> str | None:
             return f"blocked until {more} finished, or nothing else is under way: {to_short_line(reason)}"
         case NoMatchingWorker(labels):
             return f"{describe_missing_worker(labels)}; start one: {format_start_worker_command(labels)}"
+        case NoMatchingMember():
+            return describe_missing_member(status)
+        case WaitingForCycle(obstacle, last):
+            return _OBSTACLES.get(obstacle, "waits for the next plan") + (
+                f"; {describe_last_return(last)}" if last else ""
+            )
+        case Approved():
+            return "approved, and waits for REVERB"
         case WaitingForConflictingTask(first):
             return f"redone after {first}, which conflicts in the same files"
         case LeftToOtherAgentKinds(kinds, last):
@@ -217,12 +235,23 @@ def describe_missing_worker(labels: Sequence[str]) -> str:
     return f"no agent that is present has {format_label_phrase(labels)}"
 
 
+def describe_missing_member(status: NoMatchingMember) -> str:
+    """Say why tasks for this role do not begin."""
+    role = to_one_line(status.role)
+    if status.seat is None:
+        return f"it is for the role {role}, which no member of the council can have"
+    why = f"{to_one_line(status.seat.agent)} is absent" if status.seat.agent else "nobody holds it"
+    return f"waits for an agent in the role {role}, since {why}"
+
+
 def explain_missing_verdict(status: InReview) -> Iterator[str]:
     """Yield the reasons why agents have given no verdict, other than that none has reached the submission yet."""
     yield from filter(None, [status.unpushed])
     yield from map(_explain_undecided_review, status.undecided[-1:])
     if status.budget_spent:
         yield f"no agent reviews it, because {status.budget_spent}"
+    if status.lacks_reviewers:
+        yield "the council has too few other members to approve it, so a person reviews it"
 
 
 def _explain_undecided_review(review: Attempt) -> str:
@@ -391,6 +420,8 @@ def _format_wait_details(status: TaskStatus) -> Iterator[str]:
             yield from (f"Cause: {_explain_undecided_review(review)}" for review in undecided)
             if spent:
                 yield f"No agent reviews it, because {spent}"
+            if status.lacks_reviewers:
+                yield "The council has too few other members to approve it, so a person reviews it"
         case MergeDelayed(reason):
             yield to_one_line(reason)
         case _:

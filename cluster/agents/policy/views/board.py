@@ -18,6 +18,7 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.usage import BudgetUse, UsageSummary
 from cluster.agents.policy.views.agents import AgentListRow, build_agent_rows
 from cluster.agents.policy.views.cards import PageActionName, TaskCard, build_task_card
+from cluster.agents.policy.views.council import CouncilView, build_council_view
 from cluster.agents.policy.views.needs import Need, build_all_done_notice, collect_needs_in_slices
 from cluster.agents.policy.views.queue import QueueView, build_queue_view
 from cluster.agents.policy.views.slices import Sliced
@@ -97,6 +98,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
     """Is the response to ``GET view/board``.
 
     Attributes:
+        council: It describes the life of the project, if a council works on its board.
         needs: It holds the first of the ``needs_total`` needs.
         all_done: It is set if there are tasks and all are finished.
         agents: It holds the first of the ``agents_total`` agents.
@@ -106,6 +108,7 @@ class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
 
     project: str
     now_ms: int
+    council: CouncilView | None
     needs: list[Need]
     needs_total: int
     all_done: Need | None
@@ -143,6 +146,7 @@ def build_board_view(source: BoardViewSource, selection: CardSelection) -> Slice
     return BoardPageView(
         project=source.project,
         now_ms=source.now_ms,
+        council=build_council_view(source),
         needs=needs.list_most_urgent(selection.more.get(NEEDS_LIMIT_KEY, selection.limit)),
         needs_total=len(needs),
         all_done=build_all_done_notice(source),

@@ -12,18 +12,21 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.result import list_review_concerns
 from cluster.agents.policy.status.task_status import (
     AgentWorking,
+    Approved,
     AwaitingForgeMerge,
     BlockedAfterGivingUp,
     EndedWithQuestion,
     GoalPlanned,
     InReview,
     MergedStatus,
+    NoMatchingMember,
     PlanProposed,
     ReadyToClaim,
     RunningAgentAsks,
     StuckUntilRetry,
     TaskReturnReason,
     WaitingForConflictingTask,
+    WaitingForCycle,
     WaitingForDependencies,
     derive_awaiting_input_status,
 )
@@ -154,6 +157,10 @@ def _build_status_badge(name: str, source: BoardViewSource) -> Badge:
             return Badge("Planning", ColourTone.ACTIVE)
         case WaitingForDependencies(after) | BlockedAfterGivingUp(after=after) if after:
             return Badge("Waiting")
+        case WaitingForCycle() | NoMatchingMember():
+            return Badge("Waiting")
+        case Approved():
+            return Badge("Approved", ColourTone.SUCCESS)
         case MergedStatus(is_reverted=True):
             return Badge("Reverted")
         case _:

@@ -23,6 +23,7 @@ from cluster.agents.policy.merging import problems
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS
 from cluster.agents.policy.plans.goals import find_planned_goals, format_plan_command
+from cluster.agents.policy.scheduling import members
 from cluster.agents.policy.scheduling.outages import detect_lasting_outage
 from cluster.agents.policy.scheduling.routing import format_start_worker_command
 from cluster.agents.policy.status import task_wording
@@ -31,6 +32,7 @@ from cluster.agents.policy.status.task_status import (
     EndedWithQuestion,
     InReview,
     MergeDelayed,
+    NoMatchingMember,
     OutOfTries,
     PlanProposed,
     QueuedForMerge,
@@ -53,7 +55,9 @@ from cluster.agents.policy.views.highlight import replace_hidden_characters
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, run_without_pauses
 from cluster.agents.policy.views.source import AgentActivity, BoardViewSource, LocalAgent
 from swoosh import budgets
+from swoosh.board_council import Attendance
 from swoosh.client.task_index import TaskGroup, get_task_index
+from swoosh.council_waits import build_seat_command, list_open_roles
 from swoosh.hashing import compute_hex_digest
 from swoosh.state import (
     AgentInputRequest,
@@ -243,6 +247,7 @@ QUESTION_NEED = NeedKind("question", "Question", "question", actions=(PageAction
 PLAN_REVIEW_NEED = NeedKind("plan", "A plan to review", "graph", actions=_JUDGE)
 REVIEW_NEED = NeedKind("review", "To review", "eye", actions=_JUDGE)
 WITHHELD_PUSH_NEED = NeedKind("withheld", "Not pushed", "shield", actions=(PageActionName.ALLOW_PUSH, *_JUDGE))
+_MISSING_MEMBER_NEED = NeedKind("role", "No member")
 STUCK_TASK_NEED = NeedKind("stuck", "Stuck", "alert", ColourTone.DANGER, _RETRY_ACTIONS)
 _NEED_BY_WAIT_CAUSE: dict[str, NeedKind] = {
     WaitCause.STOPPED: NeedKind("stopped", "Stopped", "stop", ColourTone.NEUTRAL, _RETRY_ACTIONS),
@@ -322,6 +327,10 @@ def _will_an_agent_review(
     ``pools`` are the reviewers of other processes. For each pool, only its first agent and its size are known.
     """
     task = source.board.tasks[name]
+    if council := source.board.council:
+        present = [seat for seat in council.list_reviewers(task) if seat.attendance is not Attendance.ABSENT]
+        has_enough = len(present) >= council.count_missing_approvals(task, source.board.rules)
+        return not source.has_ended and (has_enough or not council.is_elected)
     if not (reviewers or pools):
         return False
     for first, pool in pools.items():
@@ -552,7 +561,10 @@ def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
 
     It is transient if no worker at all is present, since they may just be starting.
     """
-    for labels, names in source.workers.find_tasks_lacking_workers(source.board).items():
+    board, workers = source.board, members.add_members(source.board, source.workers)
+    for labels, names in workers.find_tasks_lacking_workers(board).items():
+        if board.council and isinstance(derive_task_status(names[0], board), NoMatchingMember):
+            continue
         yield _build_group_need(
             NeedKind("labels", "No agent"),
             names,
@@ -564,6 +576,74 @@ def _find_missing_worker_needs(source: BoardViewSource) -> Iterator[Need]:
             command=format_start_worker_command(labels),
             is_transient=not source.workers.pools,
         )
+
+
+def _find_council_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield what keeps a council on the board from locking any plan."""
+    council = source.board.council
+    if council is None:
+        return
+    if council.is_quarantined:
+        yield _build_need(
+            NeedKind("quarantine", "Quarantined", "shield", ColourTone.DANGER),
+            budgets.format_utc_day(source.now_ms),
+            "The project is in quarantine",
+            "A scan found something that the policy forbids, such as a key. No agent runs until you have looked at it "
+            "and typed `swoosh quarantine release --reason checked`.",
+            subject=_ALL_TASKS_SUBJECT,
+            command=f"swoosh quarantine show --project {source.project}",
+        )
+    if council.trial and council.has_failed_trial(source.board.rules):
+        yield _build_need(
+            NeedKind("setup", "Setup fails", tone=ColourTone.DANGER),
+            _compute_short_hash(f"{council.trial.setup}:{council.trial.content_hash}"),
+            "The setup has failed its trial run",
+            "No plan is locked until it passes. Commit a fix, or name another command with `swoosh up --setup`.",
+            subject=_ALL_TASKS_SUBJECT,
+            since_ms=council.trial.ended_ms,
+            detail=replace_hidden_characters(council.trial.output),
+        )
+    if council.has_election_begun and not council.is_held and (roles := list_open_roles(council)):
+        yield _build_need(
+            _MISSING_MEMBER_NEED,
+            _compute_short_hash(f"{council.cycle}:{roles}"),
+            f"The council lacks {format_count_with_noun(len(roles), 'member')}",
+            f"It is elected once agents have claimed these roles: {format_name_list(roles, _LISTED_NAMES_MAX)}.",
+            subject="the council",
+            command=to_one_line(build_seat_command(source.project, roles[0])),
+            is_transient=_are_agents_starting(source),
+        )
+
+
+def _find_missing_member_needs(source: BoardViewSource) -> Iterator[Need]:
+    """Yield one need for all tasks of a role that nobody fills. The members of a run that has ended come back."""
+    council, waiting = source.board.council, dict[NoMatchingMember, list[str]]()
+    for name in source.board.ready if council and council.is_elected and not council.is_held else ():
+        found = derive_task_status(name, source.board)
+        if isinstance(found, NoMatchingMember) and not (source.has_ended and found.seat and found.seat.agent):
+            waiting.setdefault(found, []).append(name)
+    for found, names in waiting.items():
+        known = format_name_list([seat.role for seat in council.seats] if council else [], _LISTED_NAMES_MAX)
+        remedy = (
+            "Start one with this command." if found.seat else f"Drop it, or label it `role:NAME` with one of {known}."
+        )
+        yield _build_group_need(
+            _MISSING_MEMBER_NEED,
+            names,
+            source,
+            f"{len(names):,} tasks cannot begin",
+            f"{wording.format_as_sentence(task_wording.describe_missing_member(found))} {remedy}",
+            subject=format_name_list(names, _LISTED_NAMES_MAX),
+            command=to_one_line(build_seat_command(source.project, found.role)) if found.seat else None,
+            is_transient=found.seat is not None and _are_agents_starting(source),
+        )
+
+
+def _are_agents_starting(source: BoardViewSource) -> bool:
+    """Say whether the agents of this process may still be about to take their seats."""
+    return bool(source.agents) and all(
+        source.now_ms - agent.since_ms < NOTICE_GRACE_PERIOD_MS for agent in source.agents
+    )
 
 
 def _build_group_need(
@@ -649,10 +729,12 @@ def _find_halted_agent_needs(source: BoardViewSource) -> Iterator[Need]:
 
 _PROJECT_NEED_FINDERS = (
     _find_standstill_needs,
+    _find_council_needs,
     _find_broken_target_need,
     _find_notice_needs,
     _find_accepted_task_needs,
     _find_push_needs,
+    _find_missing_member_needs,
     _find_missing_worker_needs,
     _find_login_need,
     _find_outage_need,

@@ -9,7 +9,7 @@ import msgspec
 from cluster.agents.policy.attempts.replies import UNCHANGED_EVIDENCE_PREFIX
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.result import ReviewConcern, list_review_concerns
-from cluster.agents.policy.status.task_status import EndedWithQuestion, MergedStatus, RemovedAfterRetention
+from cluster.agents.policy.status.task_status import Approved, EndedWithQuestion, MergedStatus, RemovedAfterRetention
 from cluster.agents.policy.status.usage import (
     BudgetUse,
     UsageSummary,
@@ -323,7 +323,11 @@ def build_task_view(source: BoardViewSource, name: str) -> Sliced[TaskView]:
         fails_with=[build_task_link(each, source) for each in task.fails_with or ()],
         used=summarize_task_usage(task),
         budget=compute_task_budget_use(rules.task_budget, task),
-        actions=list_task_actions(task),
+        actions=[
+            each
+            for each in list_task_actions(task)
+            if not (each is PageActionName.APPROVE and _is_approved(name, source))
+        ],
         to_review=[*needs.list_tasks_with_need(PLAN_REVIEW_NEED), *needs.list_tasks_with_need(REVIEW_NEED)][
             :SHOWN_LINKS_MAX
         ],
@@ -348,6 +352,11 @@ def _describe_task_state(name: str, source: BoardViewSource) -> str | None:
             return why
 
 
+def _is_approved(name: str, source: BoardViewSource) -> bool:
+    """Say whether the submission only waits for a council's REVERB."""
+    return isinstance(source.get_task_status(name), Approved)
+
+
 def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView | None:
     task = source.board.tasks[name]
     if task.removed or not (task.commit or task.evidence):
@@ -360,7 +369,7 @@ def _build_submission_view(name: str, source: BoardViewSource) -> SubmissionView
         evidence=to_one_line(task.evidence) or None,
         unchanged=not task.commit and task.evidence.startswith(UNCHANGED_EVIDENCE_PREFIX),
         note=replace_hidden_characters(task.note) if is_submitted and task.note else None,
-        holds=[to_sentence_case(to_one_line(each)) for each in task.holds or ()],
+        holds=[to_sentence_case(to_one_line(each)) for each in task.holds or () if not _is_approved(name, source)],
         unpushed=(unpushed := explain_awaited_push(task)) and to_sentence_case(unpushed),
         remarks=[to_sentence_case(to_one_line(each)) for each in task.remarks or ()],
         findings=list_review_concerns(task),

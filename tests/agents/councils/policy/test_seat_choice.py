@@ -1,0 +1,50 @@
+"""Agents claim only seats that the guards let them have."""
+
+from cluster.agents.councils.policy.seats import PATIENCE_SECONDS, ClaimSeat, Seated, Standby, choose_seat
+from tests.helpers.board_council import BoardCouncilStory
+
+
+def choose(story, name, role=None):
+    return choose_seat(story.council, story.solo.principals[name], name, role)
+
+
+def take_seat(story, name, role=None):
+    claim = choose(story, name, role)
+    assert isinstance(claim, ClaimSeat), claim
+    story.does(name, claim.transition, **claim.inputs)
+    return claim
+
+
+def test_required_roles_are_claimed_first_and_an_optional_one_also_after_the_election():
+    story = BoardCouncilStory(seats={"lead": "alice"}, roles=("lead", "build"), optional=("docs",))
+    assert isinstance(choose(story, "bob", "lead"), Standby)
+    assert "lead, build, docs" in choose(story, "bob", "boss").reason
+    take_seat(story, "bob")
+    assert choose(story, "bob") == Seated("build")
+    story.elect()
+    assert take_seat(story, "carol").patience_seconds == 0
+    assert choose(story, "carol") == Seated("docs")
+
+
+def test_a_seat_is_offered_once_its_members_report_has_expired():
+    story = BoardCouncilStory()
+    story.solo.fact("agent", story.solo.principals["bob"], {"name": "bob"}, expires_at=story.solo.now_ms + 180_000)
+    story.announce("bob", lease_ms=0)
+    assert isinstance(choose(story, "dave"), Standby), "a member that has just left may come back"
+    story.solo.tick(180_000)
+    assert take_seat(story, "dave").patience_seconds == PATIENCE_SECONDS
+    assert choose(story, "dave") == Seated("build")
+    assert isinstance(choose(story, "bob", "build"), Standby)
+
+
+def test_an_ejected_member_does_not_claim_its_role_again():
+    story = BoardCouncilStory()
+    story.does("op", "COUNCIL_MEMBER_EJECTED", role="build", reason="it breaks the tests")
+    assert "took the role build" in choose(story, "bob", "build").reason
+    take_seat(story, "dave")
+
+
+def test_a_council_with_its_own_electors_offers_no_seat():
+    story = BoardCouncilStory(formed=False)
+    story.announce("bob", lease_ms=0)
+    assert isinstance(choose(story, "dave"), Standby)
