@@ -45,8 +45,8 @@ install: $(BIN)/uv ## Install the swoosh command for you, or for all users if yo
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
 .PHONY: demo
-demo: $(STAMP) ## Show the web page with scripted agents at work on a small project, until Ctrl-C
-	@$(BIN)/python -m chaos demo
+demo: $(STAMP) ## Run the sample: a council of scripted agents turns a design brief into merged work (OPTIONS='--agent claude')
+	@$(BIN)/swoosh dev --sample $(OPTIONS)
 
 .PHONY: test
 test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
@@ -141,7 +141,7 @@ golden: $(STAMP) ## For a release with a new statechart: freeze statechart.yaml,
 	@$(BIN)/python -m tests.replay.record
 
 .PHONY: screenshots
-screenshots: $(STAMP) ## Regenerate the manual's screenshots from the demo; needs Chromium
+screenshots: $(STAMP) ## Regenerate the manual's screenshots from the sample; needs Chromium
 	@$(BIN)/python -m chaos screenshots
 
 .PHONY: agent-events

@@ -24,7 +24,7 @@ import uvloop
 
 from chaos import member_changes, replay
 from chaos.bench import agents, audit, core, floods, pages, retention, steady, take, throughput, workspaces
-from chaos.demo import book, dashboards, links
+from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
 from chaos.live.plans import load, names
@@ -67,7 +67,7 @@ def main() -> int:
         print(trouble, file=sys.stderr)
         return RunVerdict.VIOLATED
     except KeyboardInterrupt:
-        return 0 if options.scenario in ("demo", "dashboards") else 130  # the only way to end these
+        return 0 if options.scenario == "dashboards" else 130  # the only way to end it
     finally:
         if options.keep:
             print(f"logs, stores and all else of this run are in {directory}")
@@ -271,8 +271,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     option("--tasks", type=at_least_one, default=100, help="the smaller number")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
-    add("demo", lambda o, d: links.conduct(d), "the page, with scripted agents at work")
-    add("screenshots", _screenshots, "the manual's pictures of the page, taken from the demo")(
+    add("screenshots", _screenshots, "the manual's pictures of the page, taken from the sample")(
         "--into", type=Path, default=Path("docs")
     )
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")

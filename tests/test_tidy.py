@@ -109,6 +109,8 @@ METRICS = ("cluster/telemetry/metrics.py", "cluster/from_whoosh/plugin.py")
 """The second is a plugin, which the first does not know."""
 CHAOS = "cluster/chaos/"
 """It tests real processes in real time, so it is never simulated."""
+SAMPLE_AGENT = "cluster/standins/sample/agent.py"
+"""It stands in for a coding agent, which is somebody else's program, and uses only the standard library."""
 WALL_CLOCK = r"(?:\w+\.)?date(?:time)?\.(?:now|utcnow|today)"
 LOOP = r"(?:.*\.)?(?:_?loop|get_(?:running|event)_loop\(\))"
 PLACES = (
@@ -139,7 +141,7 @@ PLACES = (
     Place(
         thing="time",
         names=rf"time|{WALL_CLOCK}",
-        homes=("cluster/runtime/clock.py", "cluster/runtime/system.py", "swoosh/client/", CHAOS),
+        homes=("cluster/runtime/clock.py", "cluster/runtime/system.py", "swoosh/client/", CHAOS, SAMPLE_AGENT),
         advice="take a Clock; in swoosh/ take the stamp of the entry",
     ),
     Place(
@@ -192,6 +194,7 @@ PLACES = (
             "cluster/cli/acting.py",
             "cluster/agents/",
             CHAOS,
+            SAMPLE_AGENT,
         ),
         advice="add a key to cluster/config/file.py and take it as an argument",
     ),
@@ -263,7 +266,7 @@ PLACES = (
             r"subprocess\.(?:run|Popen|call|check_\w+|get\w*output)|asyncio\.(?:subprocess\.)?create_subprocess_\w+"
             rf"|{LOOP}\.subprocess_\w+|os\.(?:system|popen|spawn\w+|posix_spawnp?)|pty|multiprocessing"
         ),
-        homes=("cluster/runtime/children.py",),
+        homes=("cluster/runtime/children.py", SAMPLE_AGENT),
         advice="describe it as a ChildProcess, and call one of its methods",
     ),
     Place(

@@ -108,6 +108,18 @@ async def _idle(folder: Path) -> list[Row]:
     return [_cost_row("100 agents against 5, all but one idle", costs, 1.5)]
 
 
+async def _council(folder: Path) -> list[Row]:
+    """Six attempts and two reviews run at a time, with and without a council."""
+    options = {"board": ("--count", "6"), "council": ("--count", "6", "--council")}
+    board, council = [await measure.duration(folder / name, 48, 5, 2, *words) for name, words in options.items()]
+    seconds = f"{council.seconds:.0f} s against {board.seconds:.0f} s; load average {os.getloadavg()[0]:.1f}"
+    runs = f"{council.agent_runs} against {board.agent_runs}"
+    return [
+        Row("time for 48 tasks, with a council against without", council.seconds / board.seconds, 1.5, 1.1, seconds),
+        Row("the same: runs of agents", council.agent_runs / board.agent_runs, 1, 1, runs),
+    ]
+
+
 def _cost_row(what: str, costs: Costs, limit: float) -> Row:
     seconds = f"{statistics.median(costs.large):.2f} s against {statistics.median(costs.small):.2f} s"
     detail = f"{seconds}; rounds {min(costs.ratios):.2f} to {max(costs.ratios):.2f}"
@@ -124,6 +136,7 @@ _ROWS: dict[str, Callable[[Path], Awaitable[list[Row]]]] = {
     "plan": _plan,
     "busy": _busy,
     "idle": _idle,
+    "council": _council,
 }
 NAMES = (*_ROWS, THROUGHPUT)
 

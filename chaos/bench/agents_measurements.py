@@ -200,6 +200,30 @@ async def throughput(folder: Path, agents: int, pace: Pace, swoosh: Sequence[str
         return Throughput(last - first, project.checks.count - checks, seconds, (project.cpu_seconds() - cpu) / seconds)
 
 
+# --- councils ---------------------------------------------------------------------------------------------------------
+
+
+class Duration(msgspec.Struct, frozen=True):
+    """How long a run took from the start of `swoosh up` to its end, and how often an agent ran."""
+
+    seconds: float
+    agent_runs: int
+
+
+async def duration(folder: Path, tasks: int, work_seconds: float, review_seconds: float, *options: str) -> Duration:
+    """Run `swoosh up` with these options until it has merged so many independent tasks, each after one review."""
+    with Project(folder) as project:
+        (project.top / "PLAN.md").write_text("".join(f"- [ ] Write part {n} {{#t{n}}}\n" for n in range(tasks)))
+        work, review = f"sleep {work_seconds}; {WRITE}", f"sleep {review_seconds}; echo APPROVE"
+        project.install_agent(f'{project.runs.command}; if [ "$SWOOSH_ROLE" = work ]; then {work}; else {review}; fi')
+        began = time.monotonic()
+        up = project.up("", 1, "--tasks", "PLAN.md", "--agent", "claude", "--sandbox", "off", "--until-done", *options)
+        await project.until_merged(tasks)
+        if await asyncio.to_thread(up.wait):
+            raise project.trouble("`swoosh up` has not finished all tasks")
+        return Duration(time.monotonic() - began, project.runs.count)
+
+
 # --- tests before the review ------------------------------------------------------------------------------------------
 
 

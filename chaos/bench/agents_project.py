@@ -86,9 +86,19 @@ class Project:
         """Start one `swoosh agent` with ``count`` agents, whose command is a shell script. They are sh-1, sh-2, ..."""
         return self._start("agent", "--count", count, *options, "--", "sh", "-c", script)
 
+    def install_agent(self, script: str) -> None:
+        """Let `swoosh up --agent claude` run a shell script, whose last line of output is its reply."""
+        result = '{"type": "result", "subtype": "success", "is_error": false, "result": "%s"}'
+        agent = f"reply=$({{ {script}; }} < /dev/null | tail -n 1); printf '{result}\\n' \"$reply\""
+        (self.folder / "bin").mkdir()
+        for name, command in (("claude", agent), ("systemd-inhibit", "exec cat")):  # the machine may sleep as usual
+            (self.folder / "bin" / name).write_text(f"#!/bin/sh\n{command}\n")
+            (self.folder / "bin" / name).chmod(0o755)
+
     def _start(self, *words: object) -> BackgroundProgram:
         log = self.folder / f"{len(self._programs) + 1}-{words[0]}.log"
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache"), "GIT_CONFIG_GLOBAL": os.devnull}
+        variables["PATH"] = f"{self.folder / 'bin'}:{os.environ['PATH']}"
         program = BackgroundProgram(log, *self._swoosh, *words, cwd=self.top, variables=variables)
         program.start()
         self._programs.append(program)

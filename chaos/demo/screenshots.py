@@ -1,46 +1,43 @@
-"""``make screenshots``: takes the manual's pictures of the page from the demo, with Chromium."""
+"""``make screenshots``: takes the manual's pictures of the page from the sample project, with Chromium.
+
+The sample's migrations are protected here, so that one task waits for a person's review.
+"""
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from playwright.async_api import Page, async_playwright
 
-from chaos.demo.links import Demo, running
 from chaos.live.browser import launch
 from chaos.live.tools import require
+from cluster.agents.home import Home, find_home
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
+from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_ports
 from cluster.chaos.result import RunVerdict
-from swoosh.client.tasks import FullBoardSnapshot
+from cluster.standins.sample import repository
+from swoosh.client import Board, Unavailable
+from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskState
 
 WIDTH, HEIGHT = 1400, 900
 SETTLE_MS = 700
-STATES = {
-    "expiring-links": TaskState.DONE,
-    "click-table": TaskState.DONE,
-    "custom-aliases": TaskState.STUCK,
-    "qr-codes": TaskState.STUCK,
-    "link-preview": TaskState.CLAIMED,
-}
-"""The demo stays like this for two minutes."""
-
-
-def _is_busy(now: FullBoardSnapshot) -> bool:
-    tasks = now.board.tasks
-    return all(name in tasks and tasks[name].state == state for name, state in STATES.items())
+PATIENCE_SECONDS, LOOK_SECONDS = 240.0, 0.1
+HELD_TASK = "expiring-links"
 
 
 class Camera:
-    """A tab on the page of the demo. Its pictures go into ``target``."""
+    """A tab on the page of the sample. Its pictures go into ``target``."""
 
-    def __init__(self, demo: Demo, page: Page, target: Path) -> None:
-        self._demo, self.page, self._target = demo, page, target
+    def __init__(self, home: Home, page: Page, target: Path) -> None:
+        self._home, self.page, self._target = home, page, target
 
     async def visit(self, route: str, shown: str) -> None:
         """Go to a place on the page, and wait for this text."""
-        home = self._demo.home
-        await self.page.goto(build_page_url(read_stored_port(home) or 0, load_or_create_token(home), route))
+        await self.page.goto(build_page_url(read_stored_port(self._home) or 0, load_or_create_token(self._home), route))
         await self.page.get_by_text(shown).first.wait_for()
 
     async def take(self, name: str) -> None:
@@ -50,10 +47,27 @@ class Camera:
         print(self._target / f"{name}.png")
 
 
-async def _take_all(demo: Demo, camera: Camera) -> None:
+async def _wait_for_state(board: Board, task: str, state: TaskState) -> None:
+    await _wait_until(board, f"{task} to be {state}", lambda seen: task in seen.list_in_states(state))
+
+
+async def _wait_until(board: Board, what: str, holds: Callable[[BoardSnapshot], object]) -> None:
+    for _ in range(int(PATIENCE_SECONDS / LOOK_SECONDS)):
+        with suppress(Unavailable):
+            if holds(await board.read()):
+                return
+        await asyncio.sleep(LOOK_SECONDS)
+    raise ExpectationFailed(f"the sample has waited in vain for {what}")
+
+
+async def _take_all(board: Board, camera: Camera) -> None:
     page = camera.page
-    await demo.until("a busy board", _is_busy)
-    await camera.visit("/links/tasks/expiring-links/changes", "is_expired")
+    await camera.visit("/links", "links")
+    await _wait_for_state(board, HELD_TASK, TaskState.DONE)
+    await _wait_for_state(board, "shortener", TaskState.CLAIMED)
+    await camera.take("page-board")
+
+    await camera.visit(f"/links/tasks/{HELD_TASK}/changes", "is_expired")
     await page.get_by_role("button", name="Comment on line 18").first.click()
     await page.keyboard.type("A link should already be gone at the second it expires: use <=, and test that.")
     await page.keyboard.press("Control+Enter")
@@ -62,27 +76,36 @@ async def _take_all(demo: Demo, camera: Camera) -> None:
     await camera.take("page-review")
 
     await page.emulate_media(color_scheme="dark")
-    await camera.visit("/links/tasks/rate-limit/attempts", "Ran 1 test")
+    await camera.visit(f"/links/tasks/{HELD_TASK}/attempts", "Ran 2 tests")
     await camera.take("page-transcript")
+
     await page.emulate_media(color_scheme="light")
-
-    await camera.visit("/links", "Needs you")
-    await demo.board.judge("click-table", (await demo.board.read()).tasks["click-table"].commit, "approve")
-    await demo.until("a running check", lambda now: now.queue.running)
-    await camera.take("page-board")
-
     await camera.visit("/cluster", "Nodes")
     await camera.take("page-cluster")
+
     await camera.visit("/links/statechart", "Last steps")
     await camera.take("page-statechart")
 
 
 async def conduct(target: Path, folder: Path) -> RunVerdict:
-    """Run the demo in ``folder``, and write the pictures into ``target``."""
+    """Run the sample in ``folder``, and write the pictures into ``target``."""
     require("chromium")
-    async with running(folder, folder / "up.log", nodes=3) as demo, async_playwright() as playwright:
+    top = await repository.create_repository(folder)
+    options = ("--nodes", 3, "--port", find_free_ports(3)[0], "--protect", "migrations")
+    variables = {"XDG_CACHE_HOME": str(folder / "cache")}
+    up = BackgroundProgram(
+        folder / "up.log", *SWOOSH_COMMAND, "up", *repository.build_up_arguments(top), *options, variables=variables
+    )
+    async with async_playwright() as playwright:
         browser = await launch(playwright)
         page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, reduced_motion="reduce")
-        await _take_all(demo, Camera(demo, page, target))
+        up.start()
+        try:
+            await asyncio.to_thread(up.wait_for_log_pattern, "Ctrl-C stops", PATIENCE_SECONDS)
+            home = await find_home(top)
+            async with home.membership().open_client(home.key()) as client:
+                await _take_all(Board(client, home.membership().project), Camera(home, page, target))
+        finally:
+            up.stop()
         await browser.close()
     return RunVerdict.HELD

@@ -361,13 +361,13 @@ async def read_trusted_keys(home: Home) -> list[str]:
     return [*home.trusted_keys(), *" ".join(configured).split()]
 
 
-async def open_cached_clone(address: str) -> Home:
+async def open_cached_clone(address: str, *, owner: str = "") -> Home:
     """Return the ``Home`` of a local stand-in for the remote repository at ``address``.
 
     The stand-in is a bare repository in the user's cache, which is created on first use. It fetches the remote's
-    branches when they are needed.
+    branches when they are needed. Each ``owner`` has a stand-in of its own.
     """
-    folder = _repository_cache_folder(address, address.rstrip("/").rpartition("/")[2]) / "clone.git"
+    folder = _repository_cache_folder(address + owner, address.rstrip("/").rpartition("/")[2]) / "clone.git"
     folder.mkdir(parents=True, exist_ok=True)
     await git(folder, "init", "--quiet", "--bare")
     await git(folder, "config", "remote.origin.url", address)

@@ -8,12 +8,17 @@ import signal
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
+from cluster.cli.connection import endpoint_option, token_option
 from cluster.cli.errors import run_async_command
 from cluster.cli.messages import exit_with_error, print_message
+from cluster.cli.project_options import key_option
+from cluster.cli.queries import iter_project_rows
 from swoosh import limits
+from swoosh.client import Key
 from swoosh.state import Budget
 
 _AGENT_NAME_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
@@ -76,6 +81,12 @@ label_option = click.option(
     callback=_validate_agent_name,
     help="The agent's name on the board. Default: the program's name, with a number.",
 )
+@click.option(
+    "--role",
+    metavar="ROLE",
+    help="In a project with a council: the role to take. The agents of this command are then one member, which plans, "
+    "works and reviews. Default: any role that is free.",
+)
 @label_option
 @check_timeout_option
 @evidence_option
@@ -110,11 +121,16 @@ label_option = click.option(
 @click.option("--once", is_flag=True, help="Exit after one attempt. The exit code is 1 unless work was submitted.")
 @click.option("--until-done", is_flag=True, help="Exit when every task is finished or waits for a person.")
 @click.option("-v", "--verbose", is_flag=True, help="Show what the agents print.")
+@key_option("Take seats in the councils of a whole cluster, with this agent's key", required=False, known=False)
+@click.option("--project", "projects", multiple=True, help="With --key: serve only this project; repeatable.")
+@endpoint_option
+@token_option
 def agent(
     command: tuple[str, ...],
     known: str | None,
     count: int,
     name: str,
+    role: str | None,
     labels: tuple[str, ...],
     review: bool,
     allow_commands: bool,
@@ -128,23 +144,33 @@ def agent(
     once: bool,
     until_done: bool,
     verbose: bool,
+    key: Key | None,
+    projects: tuple[str, ...],
+    endpoints: tuple[str, ...],
+    token: str | None,
 ) -> None:
     """Do the tasks of this repository with a coding agent, or with any COMMAND.
 
     Use it to add agents to a running `swoosh up`. The agent or COMMAND is run once for each task, in a private copy of
     the repository. COMMAND gets the task on its standard input, or in place of the word {}. Exit code 0 means that it
     is done; then its changes are submitted.
+
+    With --key it needs no repository: it takes a seat in every council of a cluster that has one free, and works in
+    clones of its own. See docs/councils.md.
     """
     from cluster.agents.adapters.plain import PlainCommandAdapter
     from cluster.agents.adapters.registry import create_adapter
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
-    from cluster.agents.home import find_home
+    from cluster.agents.forges.tokens import guard_tokens
+    from cluster.agents.home import Home, find_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
+    from cluster.agents.local.cluster_member import ClusterAccess, ClusterMember
     from cluster.agents.local.forge_use import set_up_forge_token
     from cluster.agents.local.readiness import check_agents
     from cluster.agents.policy.status.usage import warn_of_money_only_budget
     from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import PoolOptions
+    from cluster.agents.runner.run_budget import RunBudget
     from cluster.agents.runner.start import AgentTeam, run_agents
     from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbox_mode
     from cluster.runtime.clock import SystemClock
@@ -159,26 +185,23 @@ def agent(
     if review and labels:
         raise click.UsageError("reviewers judge every task, whatever its labels: leave out --label")
 
+    if review and role:
+        raise click.UsageError("a member of a council both works and reviews: leave out --review")
+    access = ClusterAccess(endpoints, key, token, projects) if _serves_cluster(key) and key else None
+
     async def go() -> bool:
         adapter = PlainCommandAdapter(command) if known is None else create_adapter(known)
-        home = await find_home(Path.cwd())
-        await set_up_forge_token(home, SystemClock())
+        home = None if access else await find_home(Path.cwd())
+        if home:
+            await set_up_forge_token(home, SystemClock())
+        else:
+            guard_tokens()
         default = default_sandbox_mode(has_adapter=known is not None, allows_commands=allow_commands)
         mode = await choose_sandbox_mode(SandboxMode(sandbox) if sandbox else None, default, print_message)
-        for line in await check_agents([adapter], home.top, mode, SystemClock()):
+        for line in await check_agents([adapter], home.top if home else Path.cwd(), mode, SystemClock()):
             print_message(line)
         if warning := warn_of_money_only_budget(run_budget):
             print_message(warning)
-        launcher = ProcessLauncher(
-            adapter,
-            home.folder / "logs",
-            SystemClock(),
-            seconds=timeout,
-            silence=None if known is None else SILENCE_TIMEOUT_SECONDS,
-            show=(lambda who, line: print_message(f"{who} | {line}")) if verbose else None,
-            allows_commands=allow_commands,
-        )
-        team = AgentTeam(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
         testing = EvidenceMode(evidence or (EvidenceMode.OFF if known is None else EvidenceMode.ON))
         options = PoolOptions(
             lease,
@@ -190,7 +213,31 @@ def agent(
             memory=memory,
             run_budget=run_budget,
         )
-        working = asyncio.ensure_future(run_agents(home, [team], options, mode, print_message))
+        budget = RunBudget(run_budget) if run_budget else None
+
+        async def run_team(home: Home) -> bool:
+            prefix = f"{home.membership().project}: " if access else ""
+            launcher = ProcessLauncher(
+                adapter,
+                home.folder / "logs",
+                SystemClock(),
+                seconds=timeout,
+                silence=None if known is None else SILENCE_TIMEOUT_SECONDS,
+                show=(lambda who, line: print_message(f"{prefix}{who} | {line}")) if verbose else None,
+                allows_commands=allow_commands,
+            )
+            kind = AttemptRole.REVIEW if review else AttemptRole.WORK
+            team = AgentTeam(launcher, kind, count, name or None, role, uses_home_key=access is not None)
+            return await run_agents(
+                home, [team], options, mode, lambda text: print_message(prefix + text), budget=budget
+            )
+
+        async def work() -> bool:
+            if access:
+                await ClusterMember(access, role, iter_project_rows, run_team, SystemClock(), print_message).run()
+            return home is None or await run_team(home)
+
+        working = asyncio.ensure_future(work())
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working
 
@@ -202,3 +249,22 @@ def agent(
         exit_with_error(str(error))
     if not succeeded:
         raise click.exceptions.Exit(1)
+
+
+def _serves_cluster(key: Key | None) -> bool:
+    """Return whether the user has named a key or a cluster. Raise a UsageError for options that do not go with that."""
+    context = click.get_current_context()
+    typed = {
+        each.name: each.opts[0]
+        for each in context.command.params
+        if context.get_parameter_source(each.name or "") is ParameterSource.COMMANDLINE
+    }
+    if not ("key" in typed or ("cluster" in typed and key)):
+        if other := next(
+            (typed[name] for name in ("endpoints", "cluster", "projects", "token") if name in typed), None
+        ):
+            raise click.UsageError(f"{other} needs --key, with the key of an agent that an admin has registered")
+        return False
+    if other := next((typed[name] for name in ("name", "review", "once", "until_done") if name in typed), None):
+        raise click.UsageError(f"{other} is for the agents of one repository: leave it out with --key")
+    return True

@@ -9,11 +9,14 @@ from pathlib import Path
 
 import click
 
+from cluster.agents.adapters.registry import create_adapter
+from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.dev_record import DEV_CLUSTER_NAME
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.cli import dev_cluster
 from cluster.cli.dev_cluster import DEV_RESTART_POLICY, DevCluster
 from cluster.cli.dev_folder import DEV_NODE_COUNT
+from cluster.cli.dev_sample import Sample
 from cluster.cli.errors import run_async_command
 from cluster.cli.init import MAX_PORT, PEER_PORT_OFFSET
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_taken
@@ -38,6 +41,15 @@ In another terminal, create a project with a signed step, read it on a route of 
 
 Commands need `--cluster {name}` only where they would use another cluster.
 """
+_SAMPLE_GREETING = """\
+SWOOSH is ready, with three nodes. Ctrl-C stops it.
+
+  Endpoints  {endpoints}
+  Data       {folder} ({fate})
+
+A council now turns the design brief of a small repository into merged work. {members}
+To watch a failover, type in another terminal: swoosh dev --kill-leader
+"""
 _WRITE_ACCESS_HINT = (
     "`swoosh dev` must be able to write to ~/.config, and to ~/.local/state or the folder of --data. "
     "XDG_CONFIG_HOME and XDG_STATE_HOME name other places"
@@ -61,7 +73,14 @@ _WRITE_ACCESS_HINT = (
     is_flag=True,
     help="Kill the leader of the running `swoosh dev` as soon as all its nodes are up, to watch a failover.",
 )
-def dev(data: Path | None, port: int | None, kill_leader: bool) -> None:
+@click.option(
+    "--sample",
+    is_flag=True,
+    help="Bring a sample project, whose council turns a design brief into merged work in about a minute. Its members "
+    "are scripts, so it needs no login. Windows last seconds.",
+)
+@click.option("--agent", metavar="NAME", help="With --sample: a real coding agent for the seats, such as claude.")
+def dev(data: Path | None, port: int | None, kill_leader: bool, sample: bool, agent: str | None) -> None:
     """Run three nodes and the helper on this machine, for trials and development.
 
     WHOOSH's routes need no token, and councils need no reviews. A node that is killed starts again after a few seconds.
@@ -70,27 +89,35 @@ def dev(data: Path | None, port: int | None, kill_leader: bool) -> None:
     """
     if kill_leader and (data or port):
         raise click.UsageError("--kill-leader finds the running cluster by itself; leave out --data and --port")
+    if kill_leader and sample:
+        raise click.UsageError("--kill-leader is for a second terminal; start `swoosh dev --sample` first")
+    if agent and not sample:
+        raise click.UsageError("--agent takes the seats of the sample; add --sample")
     try:
         if kill_leader:
             leader = run_async_command(dev_cluster.kill_leader(SystemClock()))
             click.echo(f"Killed the leader, {leader}. It starts again in {DEV_RESTART_POLICY.pause_seconds:g} s.")
         else:
-            run_async_command(_run_dev_cluster(data, port))
+            if agent:
+                create_adapter(agent)
+            run_async_command(_run_dev_cluster(data, port, has_sample=sample, agent=agent))
     except OSError as error:
         exit_with_error(f"{error.filename}: {error.strerror}. {_WRITE_ACCESS_HINT}" if error.filename else str(error))
-    except (ServiceFailed, ValueError) as error:
+    except (ServiceFailed, RepositoryError, ValueError) as error:
         exit_with_error(str(error))
 
 
-async def _run_dev_cluster(data: Path | None, port: int | None) -> None:
+async def _run_dev_cluster(data: Path | None, port: int | None, *, has_sample: bool, agent: str | None) -> None:
     stopped = catch_stop_signals()
     with dev_cluster.open_dev_cluster(data, port, SystemClock(), print_message) as cluster:
         print_message("Starting three nodes. This takes a few seconds.")
-        await cluster.run(stopped, lambda: _print_greeting(cluster, is_kept=data is not None))
+        sample = Sample(cluster.folder, agent, print_message) if has_sample else None
+        await cluster.run(stopped, lambda: _print_greeting(cluster, sample, is_kept=data is not None), sample)
 
 
-def _print_greeting(cluster: DevCluster, *, is_kept: bool) -> None:
-    text = _GREETING_TEMPLATE.format(
+def _print_greeting(cluster: DevCluster, sample: Sample | None, *, is_kept: bool) -> None:
+    text = (_SAMPLE_GREETING if sample else _GREETING_TEMPLATE).format(
+        members=f"Its members are {sample.agent or 'scripts'}." if sample else "",
         first=cluster.endpoints[0],
         endpoints=" ".join(cluster.endpoints),
         folder=replace_unprintable(str(cluster.folder)),

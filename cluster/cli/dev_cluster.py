@@ -1,4 +1,4 @@
-"""Runs the three nodes and the helper of `swoosh dev`, and kills the leader on request."""
+"""Runs the three nodes, the helper and the sample of `swoosh dev`, and kills the leader on request."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ from cluster.agents.local.throwaway import (
     remove_abandoned_folders,
 )
 from cluster.cli import dev_folder
+from cluster.cli.dev_sample import Sample
 from cluster.cli.local_cluster import LocalServer
 from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, find_common_leader, survey_nodes_of_cluster
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
@@ -51,8 +52,11 @@ class DevCluster:
         self._nodes = LocalNodes(folder / NODE_LIST_FILE_NAME, clock, say, restarts=DEV_RESTART_POLICY)
         self.endpoints = self._nodes.endpoints
 
-    async def run(self, stopped: Awaitable[object], when_serving: Callable[[], None]) -> None:
-        """Run the nodes, and once they serve the helper too, until ``stopped`` is done. Then stop the helper first.
+    async def run(
+        self, stopped: Awaitable[object], when_serving: Callable[[], None], sample: Sample | None = None
+    ) -> None:
+        """Run the nodes, and once they serve the helper and the ``sample``, until ``stopped`` is done. The nodes stop
+        last.
 
         Raises:
             ServiceFailed: a node or the helper does not start, or does not stay up.
@@ -63,20 +67,23 @@ class DevCluster:
             await _wait_until_all_serve(self.folder, self._clock)
             async with Client(self.endpoints, key=Key.load(dev_folder.get_user_key_path(self.folder))) as client:
                 await activate_chart(client, LocalServer(), self._nodes.names)
-            when_serving()
-            await ServiceSupervisor(self.folder, DEV_RESTART_POLICY, self._clock, self._say).keep_running(
-                self._build_helper_service()
-            )
+                when_serving()
+                supervisor = ServiceSupervisor(self.folder, DEV_RESTART_POLICY, self._clock, self._say)
+                helping = supervisor.keep_running(self._build_helper_service(sample))
+                await run_until_first_ends(
+                    helping, *([sample.run(client, self.endpoints, supervisor)] if sample else [])
+                )
 
         await run_and_cancel_in_order(run_until_first_ends(stopped, serve()), self._nodes.run())
 
-    def _build_helper_service(self) -> SupervisedService:
+    def _build_helper_service(self, sample: Sample | None) -> SupervisedService:
         """Describe the helper's process.
 
         If this process is killed, the helper gets SIGTERM first, so that it ends its git commands.
         """
         key = str(dev_folder.get_helper_key_path(self.folder))
-        command = build_swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key)
+        excluded = ("--except", sample.project) if sample else ()  # its `swoosh up` serves it
+        command = build_swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key, *excluded)
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its clones go with the cluster
         return SupervisedService(
             "helper", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)

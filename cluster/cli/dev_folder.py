@@ -1,17 +1,20 @@
-"""Creates the files of the cluster that `swoosh dev` runs. It makes three additions to those of `swoosh init`:
+"""Creates the files of the cluster that `swoosh dev` runs. It makes these additions to those of `swoosh init`:
 
 * ``keys/person.pem`` is the user's key, which has the roles admin, operator, policy and proposer.
 * ``<node>/swoosh.toml`` also opens WHOOSH's routes to callers without a token.
+* ``<node>/roles.yaml`` has the default roles, for requests that name none.
 * ``made-by-swoosh-dev`` distinguishes this folder from all others, which `swoosh dev` never changes.
 """
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
+from cluster.agents.councils.roles import DEFAULT_ROLES
 from cluster.agents.local.node_ports import FIRST_PORT, find_free_base_port, read_node_ports, write_node_ports
 from cluster.agents.names import is_locked
 from cluster.cli.init import DEFAULT_WINDOWS, KEY_ROLES, Plan, create, parse_window_settings, renew_license
@@ -31,6 +34,7 @@ _OPEN_ROUTES_CONFIG = """
 [whoosh]
 anonymous = ["agent", "developer", "service"]
 rate_per_minute = 0
+roles = "roles.yaml"
 agents = ["127.0.0.1:*", "localhost:*", "[::1]:*"]
 """
 
@@ -86,11 +90,20 @@ def _create_cluster_files(folder: Path, base_port: int, clock: Clock) -> None:
     create(draft, plan, clock, SystemEntropy())
     for node in NodeList.read(draft / NODE_LIST_FILE_NAME).nodes:
         node.config.write_text(node.config.read_text() + _OPEN_ROUTES_CONFIG)
+        node.config.with_name("roles.yaml").write_text(_format_role_file())
     for entry in _list_folder_entries(draft):
         entry.rename(folder / entry.name)
     draft.rmdir()
     (folder / MARKER_FILE_NAME).write_text("`swoosh dev --data THIS-FOLDER` starts this cluster again.\n")
     sync_tree(folder)
+
+
+def _format_role_file() -> str:
+    fields = "  {0.role}:\n    display_name: {1}\n    description: {2}\n    core: true\n"
+    roles = (
+        fields.format(each, *map(json.dumps, (each.display_name, each.description))) for each in DEFAULT_ROLES.required
+    )
+    return "".join(("roles:\n", *roles))
 
 
 def _reopen_cluster(folder: Path, port: int | None, clock: Clock) -> None:

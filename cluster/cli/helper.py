@@ -25,6 +25,7 @@ from swoosh.state import ForgeKind
 
 @click.command(epilog="Example: swoosh helper --endpoint http://swoosh.example:8080 --key helper.pem")
 @click.option("--project", "projects", multiple=True, help="Serve only this project; repeatable. Default: all.")
+@click.option("--except", "excluded", multiple=True, hidden=True, help="For `swoosh dev`: the project of its sample.")
 @check_timeout_option
 @click.option(
     "--sandbox",
@@ -51,6 +52,7 @@ from swoosh.state import ForgeKind
 def helper(
     connection: CommandConnection,
     projects: tuple[str, ...],
+    excluded: tuple[str, ...],
     check_timeout: float,
     sandbox: str,
     forge: bool,
@@ -88,12 +90,8 @@ def helper(
             print_message(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
             )
-        settings = HelperSettings(
-            projects,
-            check_timeout,
-            await choose_sandbox_mode(SandboxMode(sandbox), SandboxMode.OFF, print_message),
-            access,
-        )
+        mode = await choose_sandbox_mode(SandboxMode(sandbox), SandboxMode.OFF, print_message)
+        settings = HelperSettings(projects, check_timeout, mode, access, excluded)
         async with connection.create_client(key) as client:
             await run_until_first_ends(
                 catch_stop_signals(), Helper(client, iter_project_rows, settings, SystemClock(), print_message).run()

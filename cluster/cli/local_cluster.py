@@ -14,12 +14,13 @@ from pathlib import Path
 from cluster.agents.home import Home
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.temporary_nodes import serve_commands
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.cli.init import Plan, create, parse_window_settings, renew_license
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import run_until_stop_signal
 from cluster.runtime.randomness import SystemEntropy
-from swoosh.client import Board, Client
+from swoosh.client import Board
 
 PEOPLE = {"person": ("admin", "operator", "policy", "proposer:*"), "provider": ("provider:*",)}
 """Gives the roles of the keys that `swoosh up` creates for a cluster: the user's, and the one that signs its
@@ -45,10 +46,18 @@ class LocalServer:
         chart = packaged_chart()
         return chart.hash, chart.version
 
-    async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:
+    async def serve_council(
+        self, board: Board, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]
+    ) -> None:
         from cluster.worker.council import CouncilService
+        from cluster.worker.git_content import GitContent
 
-        await CouncilService(client, board, folder, SystemClock(), say).run()
+        async def open_content() -> GitContent:
+            return GitContent(workspaces, check_seconds, say)
+
+        await CouncilService(
+            board.client, board, workspaces.home.folder / "content", SystemClock(), say, open_content
+        ).run()
 
 
 def main(top: str, folder: str, lock: str) -> None:

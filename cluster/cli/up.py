@@ -26,6 +26,7 @@ from cluster.agents.policy.rules import (
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.connection import parse_endpoint
+from cluster.cli.council_options import DEFAULT_BRIEF, council_options, read_brief_file, read_role_file
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
 from cluster.cli.messages import exit_with_error, to_plain_text
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
 
 _OPTIONS_REQUIRING_AGENT = (
     "reviewer",
+    "role_agents",
     "count",
     "labels",
     "timeout",
@@ -102,7 +104,8 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     metavar="TEXT",
     help="Say what you want in plain words. An agent turns it into tasks, which you then accept.",
 )
-@click.option("--yes", is_flag=True, help="Accept the plan for --goal without asking.")
+@council_options
+@click.option("--yes", is_flag=True, help="Accept the plan for --goal or for the brief without asking.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
 @click.option(
     "--dry-run",
@@ -250,6 +253,10 @@ def up(
     forge_token_file: Path | None,
     forge_api: str | None,
     goal: str | None,
+    council: bool | None,
+    brief: Path | None,
+    role_file: Path | None,
+    role_agents: dict[str, str],
     yes: bool,
     plan_only: str | None,
     dry_run: bool,
@@ -293,9 +300,10 @@ def up(
     the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
 
     Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
-    --stack, --listen and the budgets.
+    --stack, --council, --roles, --listen and the budgets.
     """
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
+    from cluster.agents.local.council import CouncilOptions
     from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import JoinOptions, LocalClusterOptions
     from cluster.agents.local.teams import AgentOptions
@@ -308,7 +316,14 @@ def up(
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = next(each.opts[0] for each in context.command.params if each.name == name)
             raise click.UsageError(f"{option} needs --agent, such as --agent claude")
-    if yes and goal is None:
+    if council is False and (brief or role_file):
+        raise click.UsageError("--brief and --roles are for a council: leave them out with --no-council")
+    if brief and goal:
+        raise click.UsageError("give --brief or --goal, not both; `swoosh plan` adds further goals")
+    council = True if brief or role_file else council
+    if council and not (brief or goal or lists) and (repository / DEFAULT_BRIEF).is_file():
+        brief = repository / DEFAULT_BRIEF
+    if yes and goal is None and brief is None:
         raise click.UsageError('--yes accepts the plan for a goal; name one with --goal "Say what you want"')
     if len(protect) > limits.PROTECTED_PATHS_MAX:
         raise click.UsageError(f"--protect takes at most {limits.PROTECTED_PATHS_MAX} paths; name folders or patterns")
@@ -350,9 +365,14 @@ def up(
                 memory,
                 run_budget,
                 testing,
+                {role: spec or None for role, spec in role_agents.items()},
             )
         )
         new_goal = None if goal is None else acting.build_redacted_goal(goal, auto_accept=yes)
+        if brief:
+            work = read_brief_file(brief, auto_accept=yes)
+            lists, new_goal = ((*lists, work), None) if isinstance(work, Path) else (lists, work)
+        for_council = CouncilOptions(council, read_role_file(role_file) if role_file else None)
     except (Invalid, ValueError) as error:
         exit_with_error(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api, stack)
@@ -366,7 +386,7 @@ def up(
     request = UpOptions(
         repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
-        check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None,
+        check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None, council=for_council,
     )  # fmt: skip
     _run_up_request(request)
 

@@ -7,7 +7,7 @@ the state, and takes precedence over the file.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, Any, NamedTuple
 
 import msgspec
@@ -73,6 +73,11 @@ def resolve_profile(regions: ProjectRegions, role: str, profiles: Mapping[str, R
                 capabilities=requested.skills or profile.capabilities,
             )
     return profile
+
+
+def owner_first(profiles: Iterable[RoleProfile]) -> list[RoleProfile]:
+    """Put the ``default_brief_owner`` first. On the board, the first role of a council owns the brief."""
+    return sorted(profiles, key=lambda profile: not profile.default_brief_owner)
 
 
 class _RoleFileEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

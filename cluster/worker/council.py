@@ -5,7 +5,9 @@
 It runs the ingestion and the execution worker, and provides a default environment: the files of the pinned version in a
 folder on this machine. Several may run for one project, and each step is still taken once.
 
-It does not replace anything that a site provides itself. If an effect receiver or tools are known, a new project may
+A council on the board is served by ``cluster.agents.councils.driver`` instead.
+
+This module does not replace anything that a site provides itself. If an effect receiver or tools are known, a new project may
 need them. So it waits until somebody has allocated assets and pinned tools, or an operator has said that the project
 needs none.
 """
@@ -13,9 +15,11 @@ needs none.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from cluster.agents.councils.driver import CouncilDriver
+from cluster.agents.councils.interfaces import ProjectContent
 from cluster.config import copy_env_variables
 from cluster.runtime.clock import Clock, wait_until_deadline
 from cluster.runtime.together import run_until_first_ends
@@ -75,11 +79,21 @@ class FolderEnvironmentWorker:
 class CouncilService:
     """Serves the project of ``board`` once it has a council.
 
-    ``folder`` stores its content and submissions, and the files of the pinned version.
+    ``folder`` stores its content and submissions, and the files of the pinned version. A council on the board needs
+    none of that, but the repository that ``open_content`` returns.
     """
 
-    def __init__(self, client: Client, board: Board, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        client: Client,
+        board: Board,
+        folder: Path,
+        clock: Clock,
+        say: Callable[[str], None],
+        open_content: Callable[[], Awaitable[ProjectContent]],
+    ) -> None:
         self._client, self._board, self._clock, self._say = client, board, clock, say
+        self._open_content = open_content
         corpus, orders = Corpus(folder), ExecutionSettings(terms={"claim_ms": CLAIM_TIMEOUT_MS}, follow=True)
         self._parts: tuple[StepDecider, ...] = (
             IngestionWorker(
@@ -104,8 +118,15 @@ class CouncilService:
                 each.set()
 
     async def _run_workers_once_council_exists(self) -> None:
-        await self._run_worker(_CouncilWaiter(), lambda _: None)
-        await run_until_first_ends(*map(self._keep_worker_running, self._parts))
+        while True:
+            awaited = _CouncilWaiter(_has_council)
+            await self._run_worker(awaited, lambda _: None)
+            if not awaited.is_on_board:
+                await run_until_first_ends(
+                    self._run_worker(_CouncilWaiter(_is_on_board), lambda _: None),
+                    *map(self._keep_worker_running, self._parts),
+                )
+            await CouncilDriver(self._board, await self._open_content(), self._clock, self._say).run()
 
     async def _keep_worker_running(self, part: StepDecider) -> None:
         """Run one worker forever.
@@ -141,10 +162,25 @@ class CouncilService:
 
 
 class _CouncilWaiter:
-    """Waits until the project has a council, or is about to elect one."""
+    """Waits until a condition holds for the project. ``is_on_board`` then says where its council works."""
 
-    regions: tuple[str, ...] = ("Council",)
+    regions: tuple[str, ...] = ("Council", "Environment")
+
+    def __init__(self, condition: Callable[[State], bool]) -> None:
+        self._condition, self.is_on_board = condition, False
 
     async def decide(self, seen: State | None) -> WorkerWait | WorkerDone:
-        is_there = seen is not None and seen.projection["Council"]["Phase"] != "PLAN_ROLES"
-        return WorkerDone("there is a council") if is_there else WorkerWait("a council")
+        if seen is None or not self._condition(seen):
+            return WorkerWait("a council")
+        self.is_on_board = _is_on_board(seen)
+        return WorkerDone("there is a council")
+
+
+def _is_on_board(state: State) -> bool:
+    return "Board" in state.projection["Council"]
+
+
+def _has_council(state: State) -> bool:
+    """Return whether a project has a council or is electing one. A council that has left the board does not count."""
+    has_left = "Trial" in state.projection["Environment"] and not _is_on_board(state)
+    return state.projection["Council"]["Phase"] != "PLAN_ROLES" and not has_left

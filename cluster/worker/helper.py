@@ -16,6 +16,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.councils.interfaces import ProjectContent
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import LABEL, ForgeConnection, GitRemote
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
@@ -25,10 +26,12 @@ from cluster.agents.issues.driver import IssueSync
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.worker.council import CouncilService
+from cluster.worker.git_content import GitContent
 from swoosh.client import Accepted, Client, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import Delivery, ForgeKind
@@ -61,6 +64,12 @@ class HelperSettings:
     check_seconds: float = CHECK_SECONDS
     sandbox: SandboxMode = SandboxMode.OFF
     forge: ForgeAccess | None = None
+    excluded: Collection[str] = ()
+    """Projects that another process serves."""
+
+    def includes(self, project: str) -> bool:
+        """Return whether the helper serves this project."""
+        return project not in self.excluded and (not self.projects or project in self.projects)
 
 
 class HelperService(Enum):
@@ -141,7 +150,7 @@ class Helper:
                 else:  # the stream has just begun, or has a gap
                     needed = await self._fetch_needed_services()
                 for project, services in needed.items():
-                    if self.settings.projects and project not in self.settings.projects:
+                    if not self.settings.includes(project):
                         continue
                     served = boards.setdefault(project, {})
                     for service in services:
@@ -173,8 +182,9 @@ class Helper:
                 if service is HelperService.MERGING:
                     await self._run_merger(board, home)
                 else:
+                    opening = partial(self._open_content, board, home)
                     await CouncilService(
-                        self.client, board, home.folder / "content", self.clock, board.print_project_message
+                        self.client, board, home.folder / "content", self.clock, board.print_project_message, opening
                     ).run()
             except Exception as error:  # whatever it is, the project is served again
                 problem = str(error) or repr(error)
@@ -182,6 +192,16 @@ class Helper:
                     last_problem, remind_at = problem, self.clock.monotonic() + FAILURE_REMINDER_SECONDS
                     board.print_project_message(problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
+
+    async def _open_content(self, board: _SharedStreamBoard, home: Home) -> ProjectContent:
+        """Return the repository for a council on the board. Git may need the forge's token to read it."""
+        if access := self.settings.forge:
+            await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        return GitContent(
+            WorkspaceFactory(home, self.clock, self.settings.sandbox),
+            self.settings.check_seconds,
+            board.print_project_message,
+        )
 
     async def _run_merger(self, board: _SharedStreamBoard, home: Home) -> None:
         """Merge accepted work, or open pull requests for it."""
@@ -206,17 +226,18 @@ class Helper:
         if kind is None:
             found = await discovery.check_rights(connection)
             await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
-            await discovery.create_label(connection, found)
-            issues.append(
-                IssueSync(
-                    board,
-                    forge,
-                    self.clock,
-                    board.print_project_message,
-                    is_on_base_branch=delivering.base_branch.is_on_base_branch,
-                    label=LABEL,
+            if not await _is_made_for_brief(board):
+                await discovery.create_label(connection, found)
+                issues.append(
+                    IssueSync(
+                        board,
+                        forge,
+                        self.clock,
+                        board.print_project_message,
+                        is_on_base_branch=delivering.base_branch.is_on_base_branch,
+                        label=LABEL,
+                    )
                 )
-            )
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         await run_until_first_ends(delivering.run(), *(each.run() for each in issues))
 
@@ -235,6 +256,12 @@ class Helper:
 def _list_needed_services(phases: Mapping[str, str]) -> list[HelperService]:
     has_council = phases.get("Council", "PLAN_ROLES") != "PLAN_ROLES"
     return [HelperService.MERGING] * ("Tasks" in phases) + [HelperService.COUNCIL] * has_council
+
+
+async def _is_made_for_brief(board: _SharedStreamBoard) -> bool:
+    """Return whether a project was created for one brief. The other issues of its repository are not its tasks."""
+    state = await board.client.state(board.project, projection=["Meta", "Council"])
+    return bool(state and state.projection["Meta"].get("Formation") and state.projection["Council"].get("Board"))
 
 
 async def _open_project_repository(client: Client, project: str) -> Home:

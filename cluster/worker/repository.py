@@ -50,7 +50,7 @@ _GIT_CONFIG_OVERRIDES = (
     "fetch.unpackLimit=1",  # one pack, so that the limit on a file's size also limits a fetch
     "gc.auto=0",
 )
-_KINDS_BY_GIT_MODE = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
+KINDS_BY_GIT_MODE = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
 _OBJECT_FORMATS_BY_LENGTH = {40: "sha1", 64: "sha256"}
 _MAX_AVERAGE_ENTRY_BYTES = 2_048
 """The entries of a tree listing may take at most this many bytes on average."""
@@ -220,7 +220,7 @@ def _parse_tree_listing(listed: bytes, bounds: RepositoryLimits) -> list[_Listed
     for line in lines:
         head, _, path = line.partition(b"\t")
         mode, _, name, size = head.split()
-        kind = _KINDS_BY_GIT_MODE.get(mode)
+        kind = KINDS_BY_GIT_MODE.get(mode)
         if kind is None:
             raise UnacceptableContent(f"the tree has an entry of mode {mode.decode('ascii', 'replace')}")
         count = int(size) if size.isdigit() else 0  # a submodule has none

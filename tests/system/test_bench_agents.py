@@ -37,3 +37,7 @@ async def test_the_serial_queue_checks_each_waiting_task_alone(tmp_path):
 async def test_throughput_counts_the_tasks_after_the_first_move_of_the_target(tmp_path):
     found = await measure.throughput(tmp_path, 2, Pace(work_seconds=0.1, check_seconds=0, seconds=0), SERIAL)
     assert found.merged >= 1
+
+
+async def test_a_council_runs_one_agent_for_each_task_and_one_for_its_review(tmp_path):
+    assert (await measure.duration(tmp_path, 3, 0, 0, "--council")).agent_runs == 6

@@ -8,7 +8,7 @@ from __future__ import annotations
 import shlex
 from contextlib import suppress
 
-from cluster.agents.adapters.registry import list_installed_agents
+from cluster.agents.adapters.registry import create_adapter, list_installed_agents
 from cluster.agents.forges.discovery import LABEL
 from cluster.agents.git.command import GitError, git, git_succeeds
 from cluster.agents.home import Home
@@ -20,6 +20,7 @@ from cluster.agents.policy.rules import compute_reviewer_count
 from cluster.agents.policy.status.usage import format_budget_limit
 from cluster.agents.take.manual_merge import plan_manual_merge
 from cluster.agents.take.untaken import compare_with_target
+from swoosh.board_council import Attendance, BoardCouncil
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import MergeQueue, TaskRules
 
@@ -51,7 +52,9 @@ async def build_ready_message(
     ]
     if forge and rules.delivery:
         lines.append(f"Or an issue:  put the label {LABEL} on it at {forge}")
-    if agents:
+    if board.council:
+        lines += _with_council(board.council, agents, sandbox, has_work=bool(board.tasks))
+    elif agents:
         reviewers = compute_reviewer_count(agents.count, rules.approvals)
         review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"
         lines.append(f"Agents:       {agents.count} to work ({agents.worker}), {review}; sandbox: {sandbox}")
@@ -76,6 +79,22 @@ async def build_ready_message(
         lines.append(f"Log:          {up_log_path(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
+
+
+def _with_council(
+    council: BoardCouncil, agents: AgentOptions | None, sandbox: SandboxMode, *, has_work: bool
+) -> list[str]:
+    own = agents.for_seats(council) if agents else {}
+    kinds = {role: create_adapter(spec).name for role, spec in own.items()}
+    roles = ", ".join(f"{seat.role} ({kinds[seat.role]})" if seat.role in own else seat.role for seat in council.seats)
+    lines = [f"Council:      {roles}" + (f"; {agents.count} at work at a time; sandbox: {sandbox}" if agents else "")]
+    agent = next(iter(list_installed_agents()), "claude")
+    for seat in council.seats:
+        if seat.is_required and seat.role not in own and seat.attendance is not Attendance.AVAILABLE:
+            lines.append(f"Take a seat:  swoosh agent --role {shlex.quote(seat.role)} --agent {agent}")
+    if not has_work:
+        lines.append('Give it work: swoosh plan "Say what you want", or start again with --brief FILE')
+    return lines
 
 
 async def format_other_branch_warning(home: Home, rules: TaskRules) -> list[str]:

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
-from swoosh.client import Board, Client
+from cluster.agents.workspace.factory import WorkspaceFactory
+from swoosh.client import Board
 
 
 class ServerOperations(Protocol):
@@ -31,6 +32,8 @@ class ServerOperations(Protocol):
         """Return the hash and the version of the newest statechart that the nodes know."""
         ...
 
-    async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:
+    async def serve_council(
+        self, board: Board, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]
+    ) -> None:
         """Serve the project's council, if it has or gets one, until this is cancelled."""
         ...

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
@@ -18,6 +19,7 @@ from cluster.agents.runner.launcher import SILENCE_TIMEOUT_SECONDS, ProcessLaunc
 from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import AgentTeam
 from cluster.runtime.clock import Clock
+from swoosh.board_council import BoardCouncil
 from swoosh.state import AttemptRole, Budget
 
 
@@ -26,6 +28,8 @@ class AgentOptions:
     """Holds the command-line options for agents.
 
     ``worker`` and ``reviewer`` are values such as ``claude --model opus``.
+
+    In a council, ``by_role`` has the roles with another agent than ``worker``. None leaves a role to another process.
 
     Raises:
         ValueError: one of them is unknown or not installed.
@@ -41,17 +45,36 @@ class AgentOptions:
     memory: int | None = None
     run_budget: Budget | None = None
     evidence: EvidenceMode = EvidenceMode.ON
+    by_role: Mapping[str, str | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        create_adapter(self.worker)
-        create_adapter(self.reviewer)
+        for spec in self._specs:
+            create_adapter(spec)
+
+    @property
+    def _specs(self) -> list[str]:
+        return list(dict.fromkeys((self.worker, self.reviewer, *filter(None, self.by_role.values()))))
+
+    def for_seats(self, council: BoardCouncil) -> dict[str, str]:
+        """Return the agent for each role that this run takes. The brief's owner comes first."""
+        roles = sorted((seat.role for seat in council.seats), key=lambda role: role != council.brief_owner)
+        return {role: spec for role in roles if (spec := self.by_role.get(role, self.worker))}
+
+    def check_council(self, council: BoardCouncil, *, only_plans: bool) -> None:
+        """Raise a ValueError if these agents cannot take seats in the council."""
+        if self.reviewer != self.worker:
+            raise ValueError("a council's members review each other: leave out --reviewer, and use --role ROLE=AGENT")
+        if not self.for_seats(council):
+            raise ValueError("--role leaves every role to others: leave out --agent and --role")
+        if only_plans and (council.phase == "IDLE" or council.brief_owner not in self.for_seats(council)):
+            raise ValueError(f"only the council's {council.brief_owner} plans, once it has its seat: run `swoosh up`")
 
     async def check_readiness(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
         """Check the agents, and return the messages to show before they start.
 
         Raise RepositoryError if one of them cannot run any command.
         """
-        adapters = map(create_adapter, dict.fromkeys((self.worker, self.reviewer)))
+        adapters = map(create_adapter, self._specs)
         return await check_agents(adapters, home.top, sandbox, clock)
 
     @property
@@ -65,10 +88,13 @@ class AgentOptions:
             run_budget=self.run_budget,
         )
 
-    def build_teams(self, home: Home, approvals: int, clock: Clock) -> list[AgentTeam]:
+    def build_teams(
+        self, home: Home, approvals: int, clock: Clock, council: BoardCouncil | None = None
+    ) -> list[AgentTeam]:
         """Build the team of workers, and a team of reviewers if tasks need approvals.
 
-        If both have the same command, they share its launcher, and so pause together at a limit.
+        A council gets one team for each role. Teams that have the same command share its launcher, and so pause
+        together at a limit.
         """
         logs = home.folder / "logs"
         launchers = {
@@ -80,8 +106,11 @@ class AgentOptions:
                 silence=SILENCE_TIMEOUT_SECONDS,
                 allows_commands=self.allows_commands,
             )
-            for spec in (self.worker, self.reviewer)
+            for spec in self._specs
         }
+        if council:
+            seats = self.for_seats(council).items()
+            return [AgentTeam(launchers[spec], AttemptRole.WORK, self.count, seat=role) for role, spec in seats]
         workers = AgentTeam(launchers[self.worker], AttemptRole.WORK, self.count)
         reviewers = AgentTeam(
             launchers[self.reviewer], AttemptRole.REVIEW, compute_reviewer_count(self.count, approvals)
@@ -92,6 +121,7 @@ class AgentOptions:
         """Return the options of `swoosh up` that start the same agents again, without defaults."""
         words = ["--agent", self.worker]
         words += ["--reviewer", self.reviewer] if self.reviewer != self.worker else []
+        words += [word for role, spec in self.by_role.items() for word in ("--role", f"{role}={spec or ''}")]
         words += ["--count", str(self.count)] if self.count != WORKERS else []
         words += build_label_options(self.labels)
         words += ["--evidence", self.evidence.value] if self.evidence is not EvidenceMode.ON else []

@@ -150,7 +150,7 @@ class TrialRunner:
 
     async def _evaluate_rules(self, rules: TaskRules, commit: str, own: str) -> _TrialOutcome:
         try:
-            trial = await self._run_unless_cached(commit, rules)
+            trial = await self.run_unless_passed(commit, rules)
         except SetupFailed as error:
             return _TrialOutcome(rules, error, passes_on_branch=False)
         return _TrialOutcome(
@@ -175,8 +175,13 @@ class TrialRunner:
         warning = f"{format_no_check_warning(rules)}, because {format_already_failing_error(rules)}\n{failure}"
         return TriedRules(replace(rules, check=""), (warning, *others))
 
-    async def _run_unless_cached(self, commit: str, rules: TaskRules) -> TrialRunResult:
-        """Run the trial, unless the same one has passed before."""
+    async def has_passed(self, commit: str, rules: TaskRules) -> bool:
+        """Return whether the last trial that has passed was the same as this one would be."""
+        inputs = await passed_trial.hash_trial_inputs(self.workspaces, commit, rules, self.check_seconds)
+        return passed_trial.load_passed_trial(self.workspaces.home, inputs) is not None
+
+    async def run_unless_passed(self, commit: str, rules: TaskRules) -> TrialRunResult:
+        """Run the trial, unless the same one has passed before. Raises what ``trial_run`` raises."""
         home = self.workspaces.home
         commands = " and ".join(f"`{command}`" for command in (rules.setup, rules.check) if command) or "a workspace"
         inputs = await passed_trial.hash_trial_inputs(self.workspaces, commit, rules, self.check_seconds)

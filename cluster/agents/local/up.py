@@ -22,6 +22,7 @@ from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
 from cluster.agents.local.background import hold_up_lock, reject_agent_callers
+from cluster.agents.local.council import CouncilOptions, settle_council
 from cluster.agents.local.delivery import DeliveryRunner, apply_delivery_options, format_missing_forge_warning
 from cluster.agents.local.files import no_check_marker_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
@@ -76,6 +77,7 @@ from cluster.agents.workspace.sandbox import choose_sandbox_mode, default_sandbo
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.together import cancel_and_wait, run_and_cancel_in_order, run_until_first_ends
+from swoosh.board_council import BoardCouncil
 from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
 from swoosh.state import TaskRules
@@ -113,6 +115,7 @@ class UpOptions:
     tag: str | None = None
     check_seconds: float = CHECK_SECONDS
     confirm: ConfirmCallback | None = None
+    council: CouncilOptions = field(default_factory=CouncilOptions)
 
 
 async def run_swoosh_up(
@@ -216,6 +219,8 @@ class _UpRun:
     nodes: LocalNodes | None
     notices: dict[NoticeKind, UserNotice] = field(default_factory=dict)
     start: StartupDecision = field(init=False)
+    council: BoardCouncil | None = field(init=False)
+    """The project's council as it was at the start."""
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -247,6 +252,8 @@ class _UpRun:
             trials = TrialRunner(workspaces, self.request.check_seconds, say, self.request.confirm)
             tried = await trials.try_rules(tried.rules, start)
         await project.store_rules(board, start.rights, stored, tried.rules)
+        council = self.request.council if start.rights.may_merge else CouncilOptions()
+        await settle_council(board, council, agents.by_role if agents else (), say)
         if warning := warn_of_money_only_budget(
             options.task_budget, options.day_budget, agents.run_budget if agents else None
         ):
@@ -259,6 +266,9 @@ class _UpRun:
         if goal := start.options.goal:
             say(describe_goal_status(goal.id, await add_goal_once(board, goal)))
         seen, queue = await board.read_with_queue()
+        self.council = seen.council
+        if seen.council and agents:
+            agents.check_council(seen.council, only_plans=self.request.plan_only is not None)
         self.unseen = UncommittedFileFinder(home, resolve_start_folder(home, self.request.repository), say)
         await self.unseen.check_new_tasks(seen)
         url = build_page_url(self.page_port)
@@ -284,7 +294,9 @@ class _UpRun:
         """Ask the policy what this run does, and drop the forge options and plans that the key has no rights for."""
         request = self.request
         start = decide_startup(
-            BoardOptions(request.rules, request.forge.wanted, bool(request.plans), request.goal),
+            BoardOptions(
+                request.rules, request.forge.wanted, bool(request.plans), request.goal, request.council.wanted
+            ),
             await read_own_rights(self.client, self.board.project),
             has_agents=request.agents is not None,
             only_plans=request.plan_only is not None,
@@ -335,12 +347,13 @@ class _UpRun:
             monitor.refresh_periodically(self.display),
             self._keep_awake_and_signal_start(monitor),
         ]
+        workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
         if self.start.merges:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._log_and_describe_error),
                 self.unseen.watch_board(board, self.clock),
                 self._run_delivery(deliverer, record.rules),
-                self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
+                self.server.serve_council(board, workspaces, self.request.check_seconds, self.log.say),
             ]
         if not self.remote_is_usable.is_set():
             parts.append(self._wait_for_remote())
@@ -348,7 +361,6 @@ class _UpRun:
             parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
             stopped.add_done_callback(self._announce_shutdown)
         elif home.remote:  # the agents bring their own
-            workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
             parts.append(SubmissionPusher(board, GitRepository(workspaces), self.clock, self.log.say).run())
         if self.request.notify:
             parts.insert(0, self._run_notifier(monitor))
@@ -423,7 +435,7 @@ class _UpRun:
         Agents that end when nothing is left to do first wait for the updates from the forge.
         """
         await self.remote_is_usable.wait()
-        teams = agents.build_teams(self.home, rules.approvals, self.clock)
+        teams = agents.build_teams(self.home, rules.approvals, self.clock, self.council)
         options = replace(agents.pool_options, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await compute_start_commit(WorkspaceFactory(self.home, self.clock, self.sandbox), rules)

@@ -114,8 +114,12 @@ class MergeMessageWriter:
             ("Task", name),
             ("Done-by", agent if task.agent == owner_name else f"{agent} ({to_one_line(owner_name)})"),
         ]
-        approvers = [self._registry.name(principal) for principal in get_real_review_verdicts(task)]
-        trailers += [("Approved-by", to_one_line(each)) for each in approvers]
+        if task.submitted_as:
+            trailers.append(("Done-as", task.submitted_as))
+        for principal in get_real_review_verdicts(task):
+            trailers.append(("Approved-by", to_one_line(self._registry.name(principal))))
+            if role := task.verdicts[principal].role:
+                trailers.append(("Approved-as", role))
         if issue := match_source_issue(task) if rules.delivery else ISSUE_URL_PATTERN.fullmatch(task.source):
             # the forge then closes the issue
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))

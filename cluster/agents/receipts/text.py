@@ -135,7 +135,9 @@ def _describe_change(change: AuditedChange) -> dict[str, str]:
 
 def describe_merge(merge: AuditedMerge) -> dict[str, str]:
     """Return labelled text that says who wrote, approved and merged the work, and how it was checked."""
-    submitter = _format_party(merge.submitter, "" if merge.submission_signed else _UNSIGNED)
+    submitter = _format_party(
+        merge.submitter, _format_role(merge.council_role), "" if merge.submission_signed else _UNSIGNED
+    )
     earlier = [_format_party(each) for each in merge.authors if each != merge.submitter]
     before = f"; earlier attempts by {', '.join(earlier)}" if earlier else ""
     facts = {
@@ -156,7 +158,12 @@ def _format_party(party: MergeParticipant, *remarks: str) -> str:
 
 
 def _format_approver(approval: AuditedApproval) -> str:
-    return _format_party(approval.by, _REMARKS.get(approval.kind, ""), "" if approval.signed else _UNSIGNED)
+    role = _format_role(approval.council_role)
+    return _format_party(approval.by, role, _REMARKS.get(approval.kind, ""), "" if approval.signed else _UNSIGNED)
+
+
+def _format_role(role: str | None) -> str:
+    return f"role {to_short_line(role)}" if role else ""
 
 
 def _format_approvals(merge: AuditedMerge) -> str:

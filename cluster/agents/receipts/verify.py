@@ -5,6 +5,7 @@ The types here are also the JSON output of `swoosh audit`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 
@@ -29,6 +30,8 @@ from swoosh.hashing import HASH_PREFIX
 from swoosh.state import CheckOutcome, EvidenceRun, Finding
 
 APPROVE = "approve"
+_ROLE_TRAILERS = re.compile(r"^(Done|Approved)-by: (.+)\n\1-as: (.+)$", re.MULTILINE)
+"""Matches a name and its role in a council. The receipt's signature covers these trailers."""
 
 
 class AuditFailureCode(StrEnum):
@@ -86,12 +89,16 @@ class ApprovalKind(StrEnum):
 
 
 class AuditedApproval(msgspec.Struct, frozen=True):
-    """An approval of exactly the submitted commit. Unless it is ``signed``, only the merger vouches for it."""
+    """An approval of exactly the submitted commit. Unless it is ``signed``, only the merger vouches for it.
+
+    ``council_role`` is the role in which a member of a council gave it.
+    """
 
     by: MergeParticipant
     kind: ApprovalKind
     signed: bool
     reason_hash: str
+    council_role: str | None = None
 
 
 class AuditedCheck(msgspec.Struct, frozen=True):
@@ -110,7 +117,8 @@ class AuditedMerge(msgspec.Struct, frozen=True):
 
     ``checked_at`` is the commit that has the checked tree: this one, or a later one of its batch. It is None if the
     audited history lacks that commit. ``invited`` maps each invited key in the receipt to its invitation. ``findings``
-    and ``runs`` are what the worker has reported with the submission.
+    and ``runs`` are what the worker has reported with the submission. ``council_role`` is the submitter's role in a
+    council.
     """
 
     commit: str
@@ -131,6 +139,7 @@ class AuditedMerge(msgspec.Struct, frozen=True):
     invited: dict[str, str]
     findings: tuple[Finding, ...] = ()
     runs: tuple[EvidenceRun, ...] = ()
+    council_role: str | None = None
 
     @property
     def work(self) -> tuple[str, str, str]:
@@ -208,11 +217,14 @@ def find_signer_failures(signer: MergeParticipant, project: str) -> Iterator[tup
 def _build_audited_merge(
     commit: RawCommit, receipt: Receipt, submission: str, parties: Sequence[MergeParticipant]
 ) -> AuditedMerge:
-    approvals = []
+    approvals, named = [], _ROLE_TRAILERS.findall(commit.message.decode(errors="replace"))
+    approver_roles = {name: role for step, name, role in named if step == "Approved"}
     for each in receipt.approvals:
         party, reason_hash = parties[each.identity], HASH_PREFIX + each.reason_hash.hex()
         kind = classify_approval(reason_hash, party.roles, is_author=each.identity in receipt.authors)
-        approvals.append(AuditedApproval(party, kind, bool(each.signature), reason_hash))
+        approvals.append(
+            AuditedApproval(party, kind, bool(each.signature), reason_hash, approver_roles.get(party.name))
+        )
     check = receipt.check
     output_hash = HASH_PREFIX + check.output_hash.hex() if check.output_hash else None
     return AuditedMerge(
@@ -232,6 +244,7 @@ def _build_audited_merge(
         batch_position=receipt.position,
         checked_at=commit.id if commit.tree == check.tree.hex() else None,
         invited=find_invitations(receipt.identities),
+        council_role=next((role for step, _, role in named if step == "Done"), None),
     )
 
 

@@ -74,7 +74,10 @@ from swoosh.state import (
     Usage,
 )
 
-_CLAIM_GUARD_NAMES = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
+_CLAIM_GUARD_NAMES = (
+    *("task_ready", "agents_unpaused", "budget_left", "council_allows_claim"),
+    *("task_held", "task_returnable", "attempt_current"),
+)
 
 
 class StepNotAccepted(Exception):

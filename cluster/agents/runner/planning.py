@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.agents.councils.seats import Member
 from cluster.agents.interfaces import SavedWork, ShellAccess, Submission, Workspace
 from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
@@ -78,11 +79,13 @@ class PlanningAttempt(TaskAttempt):
         """Return True, since the workspace holds no work."""
         return True
 
-    def build_prompt(self, shell: ShellAccess, follow_up: FollowUpRun | None) -> str:
-        """Build the prompt for the next planning run."""
+    def build_prompt(self, shell: ShellAccess, follow_up: FollowUpRun | None, member: Member | None = None) -> str:
+        """Build the prompt for the next planning run. In a council, it plans as this ``member``."""
         snapshot, faults = self._connection.latest_snapshot, self._proposal.faults[:REPORTED_ERRORS_MAX]
         labels = proposals.list_pool_label_sets(snapshot, self._connection.now_ms)
-        return planning_prompt.build_planning_prompt(self.name, snapshot.board, labels, shell, follow_up, faults)
+        return planning_prompt.build_planning_prompt(
+            self.name, snapshot.board, labels, shell, follow_up, faults, member
+        )
 
     async def evaluate_run(
         self, run: FinishedAgentRun, *, slept: bool

@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 
+from cluster.agents.councils.seats import Member
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.text import to_one_line, to_short_line
-from cluster.agents.runner import background, prompts
+from cluster.agents.runner import background, prompts, role_prompt
 from swoosh import limits
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import PRIORITY_LOWEST, PRIORITY_NORMAL, BoardTask, TaskState
@@ -54,23 +55,30 @@ def build_planning_prompt(
     shell: ShellAccess,
     follow_up: prompts.FollowUpRun | None,
     faults: Sequence[str],
+    member: Member | None = None,
 ) -> str:
     """Build the prompt for the goal ``name``. ``faults`` are the errors in the proposal that the previous run wrote.
 
     A follow-up run gets the whole prompt again, since it may remember nothing.
     """
     task = board.tasks[name]
+    example = dict(proposals.EXAMPLE_PROPOSED_TASK)
+    fields = [_format_label_instructions(label_sets)]
+    if member and board.council:
+        example["role"] = board.council.members[-1].role
+        fields.insert(0, role_prompt.describe_role_field(member, board.council))
     job = _PLANNING_INSTRUCTIONS.format(
         most=limits.PROPOSED_TASKS_MAX,
         file=proposals.PROPOSAL_JSON_FILE,
-        example=json.dumps({"tasks": [proposals.EXAMPLE_PROPOSED_TASK]}),
+        example=json.dumps({"tasks": [example]}),
         lowest=PRIORITY_LOWEST,
         normal=PRIORITY_NORMAL,
     )
     parts = [
         prompts.describe_task_with_history(task).rstrip(),
         *background.format_project_answers(board.rules, task),
-        f"{job}\n{_format_label_instructions(label_sets)}",
+        *role_prompt.for_planner(member),
+        "\n".join((job, *fields)),
         *_format_project_context(name, board, shell),
         *_format_earlier_proposal(task),
         *(_format_follow_up(task, follow_up, faults) if follow_up else ()),

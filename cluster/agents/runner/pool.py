@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from math import inf
 
+from cluster.agents.councils.seats import Member
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import AgentIdentity, Launcher, Repository
@@ -123,12 +124,18 @@ class SharedPoolState:
 
     def __init__(self, memory: MemoryTracker | None = None, budget: RunBudget | None = None) -> None:
         self.view, self.memory, self.budget = SharedBoardView(), memory, budget
+        self.runs_max: dict[AttemptRole, int] = {}
+        """How many attempts and how many reviews may run at a time, if fewer than there are agents."""
+        self.members: list[Member] = []
+        """The members of a council whose agents run in this process."""
         self.pools: list[LocalAgentPool] = []
         self.running: list[PoolAgent] = []
         """The agents that run. With ``until_done``, they end together."""
         self._chosen: Counter[tuple[AttemptRole, str, int]] = Counter()
         """How many agents are at a task, by role, task and its number of claims when they chose it. A task that is
         claimed and given back is thus free again, even while its last agent still cleans up."""
+        self._chosen_by_key: Counter[tuple[AttemptRole, str, str]] = Counter()
+        """The same by role, task and principal. The agents of a member share one key."""
         self._offers: scheduler.AvailableWork | None = None
         self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Is done when the board has changed, and is then replaced."""
@@ -149,15 +156,25 @@ class SharedPoolState:
     def handle_transition(self, transition: str) -> None:
         """Wake idle agents, and mark the view as outdated for running ones, if this transition concerns them."""
         if policy.concerns_idle_agents(transition, self._offers):
-            previous_news, self.news = self.news, asyncio.get_running_loop().create_future()
-            previous_news.set_result(None)
-            for pool in self.pools:
-                for idle in pool.idle.values():
-                    idle.wake_first()
+            self._wake_idle()
         if policy.concerns_running_agents(
             transition, self.view.latest.board.rules if self.view.latest else TaskRules()
         ):
             self._outdated.set()
+
+    def note_seat_change(self) -> None:
+        """Have a member's agents announce its new role, and look for work."""
+        self._offers = None
+        self._wake_idle()
+        for pool in self.pools:
+            pool.wake_announcers()
+
+    def _wake_idle(self) -> None:
+        previous_news, self.news = self.news, asyncio.get_running_loop().create_future()
+        previous_news.set_result(None)
+        for pool in self.pools:
+            for idle in pool.idle.values():
+                idle.wake_first()
 
     async def _keep_view_current(self, client: Client, project: str, clock: Clock) -> None:
         """Keep reading the board for the running agents. An agent that takes a task later reads it by itself."""
@@ -189,7 +206,10 @@ class SharedPoolState:
     def get_present_workers(self) -> PresentWorkers:
         """Return the workers that are present: those that have announced themselves, and those of this process."""
         own = (build_own_worker_pool(pool.options.labels) for pool in self.pools if pool.size[AttemptRole.WORK])
-        return PresentWorkers.from_announced_pools(self._announced_pools, self.pools[0].clock.wall_us() // 1000, *own)
+        seated = (build_own_worker_pool((*self.pools[0].options.labels, *member.labels)) for member in self.members)
+        return PresentWorkers.from_announced_pools(
+            self._announced_pools, self.pools[0].clock.wall_us() // 1000, *own, *seated
+        )
 
     @property
     def _announced_pools(self) -> Mapping[str, AgentPool]:
@@ -206,16 +226,27 @@ class SharedPoolState:
         """Return how many agents in this role have chosen the task since its last claim."""
         return self._chosen[role, task, board.tasks[task].claims]
 
+    def is_chosen_with_key(self, agent: PoolAgent, task: str) -> bool:
+        """Return whether an agent with this one's key and role is at the task."""
+        return (agent.role, task, agent.connection.principal) in self._chosen_by_key
+
+    def is_full(self, role: AttemptRole) -> bool:
+        """Return whether no further agent in this role may begin, because of ``runs_max``."""
+        return role in self.runs_max and sum(pool.busy[role] for pool in self.pools) >= self.runs_max[role]
+
     @contextmanager
     def mark_task_chosen(self, agent: PoolAgent, task: str, board: BoardSnapshot) -> Iterator[None]:
         """Count the agent as working on the task during the block."""
         chosen = Counter([(agent.role, task, board.tasks[task].claims)])
+        with_key = Counter([(agent.role, task, agent.connection.principal)])
         self._chosen += chosen
+        self._chosen_by_key += with_key
         agent.pool.busy[agent.role] += 1
         try:
             yield
         finally:
             self._chosen -= chosen
+            self._chosen_by_key -= with_key
             agent.pool.busy[agent.role] -= 1
             for pool in self.pools:
                 if pool is not agent.pool:  # its agents may have passed over the task; this agent looks for its own
@@ -253,8 +284,8 @@ class LocalAgentPool:
         self.busy: Counter[AttemptRole] = Counter()
         """How many of its agents in each role are at a task."""
         self.idle = {role: IdleAgents[PoolAgent](clock) for role in AttemptRole}
-        self.changed = {role: WakeupSignal() for role in AttemptRole}
-        """Rings when agents in this role may have started, paused, gone on or ended."""
+        self.announcer_signals: list[WakeupSignal] = []
+        """These are woken when its agents may have started, paused, gone on, ended or got another role."""
         self.shared = shared or SharedPoolState()
         self.shared.pools.append(self)
         self.retries: dict[tuple[str, int], ReviewRetryState] = {}
@@ -266,14 +297,24 @@ class LocalAgentPool:
         self.reminder_due = -inf
         """From when on the user is told of that again."""
 
+    def wake_announcers(self) -> None:
+        """Wake the announcers of all its agents, since a cooldown of the workers may hold for the reviewers too."""
+        for signal in self.announcer_signals:
+            signal.wake()
+
 
 class PoolAgent(ABC):
-    """Runs the loop of one worker or reviewer. ``client`` signs with its key."""
+    """Runs the loop of one worker or reviewer. ``client`` signs with its key: in a council, the ``member``'s."""
 
     role: AttemptRole
 
-    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool) -> None:
+    def __init__(
+        self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool, member: Member | None = None
+    ) -> None:
         self.identity, self.pool, self.availability = identity, pool, pool.availability[self.role]
+        self.member = member
+        if member and member not in pool.shared.members:
+            pool.shared.members.append(member)
         self.connection = AgentConnection(client, project, pool.clock, pool.options.lease, self.say, pool.shared.view)
         self._idle = pool.idle[self.role]
         pool.size[self.role] += 1
@@ -281,6 +322,11 @@ class PoolAgent(ABC):
         """How often in a row another agent was faster at a task."""
         self._said = ""
         self._status = AgentStatus(identity.public_name, AgentActivity.IDLE, pool.clock.monotonic())
+
+    @property
+    def labels(self) -> tuple[str, ...]:
+        """The labels that it has as a worker: the user's, and that of its role in a council."""
+        return (*self.pool.options.labels, *(self.member.labels if self.member else ()))
 
     @abstractmethod
     def list_candidate_tasks(self, board: BoardSnapshot) -> Iterable[str]:
@@ -312,7 +358,7 @@ class PoolAgent(ABC):
         finally:
             self.pool.shared.running.remove(self)
             self.pool.queued.discard(self.role)
-            self.pool.changed[self.role].wake()
+            self.pool.wake_announcers()
             self._idle.wake_all()  # they may have to end for the same reason
             if self._status.activity is not AgentActivity.STOPPED:
                 self.update_status(AgentActivity.STOPPED)
@@ -320,8 +366,7 @@ class PoolAgent(ABC):
     async def _run_decision_loop(self) -> bool:
         pool, clock = self.pool, self.pool.clock
         while True:
-            for bell in pool.changed.values():  # a cooldown of the workers may hold for the reviewers too
-                bell.wake()
+            pool.wake_announcers()
             self._idle.mark_read_started()
             news, snapshot = pool.shared.news, await self.connection.read_snapshot()
             decision = policy.decide_agent_action(self._build_situation(snapshot))
@@ -365,7 +410,7 @@ class PoolAgent(ABC):
             wanted=(task for agent in pool.shared.running for task in agent.list_candidate_tasks(snapshot.board)),
             shortage=pool.repository.shortage() if candidates else None,
             once=pool.options.once,
-            until_done=pool.options.until_done,
+            until_done=pool.options.until_done and all(member.is_settled for member in pool.shared.members),
             no_room=self._explain_memory_wait() if candidates else None,
             run_hold=pool.shared.budget.find_hold_reason() if pool.shared.budget else None,
         )
@@ -416,12 +461,13 @@ class PoolAgent(ABC):
 
     def _iter_available_tasks(self, board: BoardSnapshot) -> Iterator[str]:
         """Return this agent's candidate tasks that too few other agents in its process have chosen, best first."""
-        shared, wanted = self.pool.shared, self.availability.order_problem_tasks_last(self.list_candidate_tasks(board))
-        return (
-            task
-            for task in wanted
-            if shared.count_agents_on_task(self.role, task, board) < self.count_agents_needed(task, board)
-        )
+        shared = self.pool.shared
+        if shared.is_full(self.role) or (self.member and self.member.role is None):
+            return
+        for task in self.availability.order_problem_tasks_last(self.list_candidate_tasks(board)):
+            has_place = shared.count_agents_on_task(self.role, task, board) < self.count_agents_needed(task, board)
+            if has_place and not (self.member and shared.is_chosen_with_key(self, task)):
+                yield task
 
     def _wake_next_agent(self, board: BoardSnapshot) -> None:
         """Wake the first idle agent for which there is work."""
@@ -437,6 +483,8 @@ class PoolAgent(ABC):
         self._beaten = 0
         if (announced_wait := self.pool.announced.get(self.role)) and announced_wait.is_pause_or_budget:
             del self.pool.announced[self.role]
+        if board.council and not (self.member or board.council.seat_of(self.connection.principal)):
+            self.say("gets no work: the project has a council now. Start it again, so that it takes a seat")
         self.update_status(AgentActivity.IDLE)
         self._wake_next_agent(board)
         await self._idle.wait_until_woken(self, self.compute_idle_timeout(board))

@@ -1,7 +1,7 @@
 """Tells the board which agents this process runs, so that others can leave tasks to them, and see what is missing.
 
 The agents of each pool and role are announced at their start, when they pause or go on, every ``RENEW_SECONDS``, and
-when they leave.
+when they leave. A member of a council has one key, and so one announcement, which is that of its workers.
 
 Nothing depends on an announcement. A refusal is ignored, such as that of a cluster with statechart 4.
 """
@@ -12,9 +12,10 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
+from cluster.agents.councils.policy import seats
 from cluster.agents.policy.attempts.pool import PoolPresence, decide_pool_presence
 from cluster.agents.runner.pool import PoolAgent
-from cluster.runtime.clock import run_with_timeout
+from cluster.runtime.clock import WakeupSignal, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import ClientError, Refused, Unknown
 from swoosh.state import AttemptRole
@@ -23,6 +24,8 @@ PRESENT_SECONDS, RENEW_SECONDS = 900, 600
 """For how long an announcement holds, and after what time it is repeated."""
 PRESENCE_POLL_SECONDS = 60.0
 """A lost announcement is repeated, and the end of the machine's sleep is noticed, within this time."""
+MEMBER_POLL_SECONDS = 5.0
+"""The same for a member of a council, since a cycle waits only for those that are announced."""
 LEAVE_TIMEOUT_SECONDS = 2.0
 """Limits how long exiting agents wait for the cluster to record that they have left."""
 
@@ -34,8 +37,8 @@ async def announce_agents(agents: Sequence[PoolAgent]) -> AsyncIterator[None]:
     """
     teams: dict[object, list[PoolAgent]] = {}
     for agent in agents:
-        if agent.pool.options.only_goal is None:
-            teams.setdefault((agent.pool, agent.role), []).append(agent)
+        if agent.pool.options.only_goal is None and not (agent.member and agent.role is AttemptRole.REVIEW):
+            teams.setdefault((agent.pool, agent.role, agent.member), []).append(agent)
     announcers = [_PresenceAnnouncer(team) for team in teams.values()]
     following = [asyncio.ensure_future(each.announce_changes()) for each in announcers]
     try:
@@ -52,9 +55,17 @@ class _PresenceAnnouncer:
         self._agents, self._first, self._pool = agents, agents[0], agents[0].pool
         self._told: PoolPresence | None = PoolPresence.GONE
         """What the board was told last. None if it is unknown whether that has arrived."""
+        self._told_labels = self._first.labels
         self._due_ms = 0
+        self._valid_seconds, self._renew_seconds, self._poll_seconds = (
+            (seats.PRESENT_SECONDS, seats.RENEW_SECONDS, MEMBER_POLL_SECONDS)
+            if self._first.member
+            else (PRESENT_SECONDS, RENEW_SECONDS, PRESENCE_POLL_SECONDS)
+        )
         self._is_listed = False
         """Whether the board may list the agents."""
+        self._changed = WakeupSignal()
+        self._pool.announcer_signals.append(self._changed)
 
     async def announce_changes(self) -> None:
         """Announce each change of the agents' presence until cancelled."""
@@ -62,12 +73,12 @@ class _PresenceAnnouncer:
             state = self._compute_presence()
             if state is PoolPresence.GONE and not self._is_listed:
                 self._told = state
-            elif state is not self._told or self._first.connection.now_ms >= self._due_ms:
+            elif not self._is_up_to_date() or self._first.connection.now_ms >= self._due_ms:
                 await self._send_announcement(state)
             if self._told is None:
-                await self._pool.clock.sleep(PRESENCE_POLL_SECONDS)
-            elif self._told is self._compute_presence():
-                await self._pool.changed[self._first.role].wait_for_wakeup(self._pool.clock, PRESENCE_POLL_SECONDS)
+                await self._pool.clock.sleep(self._poll_seconds)
+            elif self._is_up_to_date():
+                await self._changed.wait_for_wakeup(self._pool.clock, self._poll_seconds)
 
     async def announce_departure(self) -> None:
         """Announce that the agents are gone. If that fails, their earlier announcement expires by itself."""
@@ -76,6 +87,11 @@ class _PresenceAnnouncer:
                 await run_with_timeout(
                     self._pool.clock, LEAVE_TIMEOUT_SECONDS, self._send_announcement(PoolPresence.GONE)
                 )
+
+    def _is_up_to_date(self) -> bool:
+        return self._told is self._compute_presence() and (
+            self._told is PoolPresence.GONE or self._told_labels == self._first.labels
+        )
 
     def _count_running_agents(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
@@ -86,17 +102,22 @@ class _PresenceAnnouncer:
 
     async def _send_announcement(self, state: PoolPresence) -> None:
         first, was_listed = self._first, self._is_listed
-        self._told, self._due_ms, self._is_listed = None, first.connection.now_ms + RENEW_SECONDS * 1000, True
+        self._told, self._due_ms, self._is_listed = (
+            None,
+            first.connection.now_ms + round(self._renew_seconds * 1000),
+            True,
+        )
+        self._told_labels = first.labels
         with suppress(ClientError):
             outcome = await first.connection.board.announce(
                 self._pool.launcher.name,
                 first.role,
-                seconds=0 if state is PoolPresence.GONE else PRESENT_SECONDS,
+                seconds=0 if state is PoolPresence.GONE else self._valid_seconds,
                 size=self._count_running_agents(),
-                labels=self._pool.options.labels if first.role is AttemptRole.WORK else (),
+                labels=first.labels if first.role is AttemptRole.WORK else (),
                 available=state is PoolPresence.AVAILABLE,
             )
             if isinstance(outcome, Refused):
-                self._told, self._is_listed = None if outcome.retryable else state, was_listed
+                self._told, self._is_listed = None if outcome.retryable or first.member else state, was_listed
             elif not isinstance(outcome, Unknown):
                 self._told, self._is_listed = state, state is not PoolPresence.GONE

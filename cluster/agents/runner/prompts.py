@@ -136,10 +136,13 @@ def build_worker_prompt(
     resumed: ResumedWork | None,
     shell: ShellAccess,
     follow_up: FollowUpRun | None = None,
+    role: Sequence[str] = (),
 ) -> AgentPrompt:
     """Build the prompt for a worker that SWOOSH has started.
 
     A follow-up run gets the whole prompt again, since it may remember nothing.
+
+    ``role`` has the paragraphs about its role in a council.
     """
     task = board.tasks[name]
     summary = (follow_up and follow_up.summary) or task.earlier_summary or ""
@@ -169,7 +172,11 @@ def build_worker_prompt(
     )
     if follow_up and (problem := follow_up.problem):  # the board has it too, perhaps shortened
         task = replace(task, reasons=tuple(each for each in task.reasons if not problem.startswith(each)))
-    history = [*_format_worker_history(task, board), *_format_previous_summary(summary if resumed or follow_up else "")]
+    history = [
+        *role,
+        *_format_worker_history(task, board),
+        *_format_previous_summary(summary if resumed or follow_up else ""),
+    ]
     return AgentPrompt(
         _join_paragraphs(
             _format_task_description(task),
@@ -269,12 +276,14 @@ def build_review_prompt(
     rules: TaskRules,
     shell: ShellAccess,
     approved: SubmissionDiff | None = None,
+    role: Sequence[str] = (),
 ) -> AgentPrompt:
     """Build the prompt for a reviewer.
 
     Without a ``change``, nothing was changed, or the result lies outside the repository.
 
-    ``approved`` is an earlier submission that passed its review, but could not be merged.
+    ``approved`` is an earlier submission that passed its review, but could not be merged. ``role`` is as in
+    ``work``.
     """
     done = f"{to_short_line(task.agent)} has done this task. Judge it by the title and by whatever else is asked above."
     parts, attachments = [f"{done} The result is at {to_short_line(task.evidence, 512)}"], {}
@@ -325,6 +334,7 @@ def build_review_prompt(
             *history,
             parts,
             _format_check_instructions(rules.check, shell),
+            role,
             [_VERDICT_INSTRUCTIONS],
         ),
         attachments,

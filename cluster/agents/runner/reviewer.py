@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from cluster.agents.councils.seats import Member
 from cluster.agents.interfaces import AgentIdentity, AgentJob, Execution, RepositoryError, SubmissionDiff
 from cluster.agents.policy import text
 from cluster.agents.policy.attempts import agent_requests, outcomes, supervision
@@ -20,7 +21,7 @@ from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRej
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.review_limits import ReviewRetryState
 from cluster.agents.policy.submissions.interdiff import find_previously_approved_commit
-from cluster.agents.runner import prompts
+from cluster.agents.runner import prompts, role_prompt
 from cluster.agents.runner.attempt import complete_report, record_attempt, sum_execution_usage
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, TurnOutcome
 from cluster.agents.runner.sleep import SleepDetector
@@ -59,8 +60,10 @@ class Reviewer(PoolAgent):
 
     role = AttemptRole.REVIEW
 
-    def __init__(self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool) -> None:
-        super().__init__(identity, client, project, pool)
+    def __init__(
+        self, identity: AgentIdentity, client: Client, project: str, pool: LocalAgentPool, member: Member | None = None
+    ) -> None:
+        super().__init__(identity, client, project, pool, member)
         self._own_work: set[tuple[str, int]] = set()
         """Submissions with commits that this agent made for another task."""
 
@@ -169,9 +172,8 @@ class Reviewer(PoolAgent):
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
         untrusted = is_untrusted_task(task, self.connection.latest_snapshot.board.tasks)
-        prompt = prompts.build_review_prompt(
-            task, change, rules, launcher.shell(rules.check, is_untrusted=untrusted), review.approved
-        )
+        shell, role = launcher.shell(rules.check, is_untrusted=untrusted), role_prompt.for_reviewer(self.member)
+        prompt = prompts.build_review_prompt(task, change, rules, shell, review.approved, role)
         log = build_transcript_name(name, task.claims, self.identity.public_name) + suffix
         job = AgentJob(
             self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,

@@ -6,18 +6,20 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
 from cluster.agents.connecting import open_client
+from cluster.agents.councils.seats import Member, SeatKeeper
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.names import ReservedName
+from cluster.agents.policy.rules import compute_reviewer_count
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.memory import MemoryTracker
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions, SharedPoolState
@@ -31,8 +33,8 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from cluster.runtime.together import cancel_and_wait
-from swoosh.client import Client, ClientError, Policy, Unavailable
+from cluster.runtime.together import cancel_and_wait, run_and_cancel_in_order
+from swoosh.client import Board, Client, ClientError, Policy, Unavailable
 from swoosh.state import AttemptRole
 
 CONNECT_TIMEOUT_SECONDS = 5.0
@@ -43,12 +45,17 @@ PRESENCE_VALIDITY_MS = 180_000
 class AgentTeam:
     """Describes ``count`` agents with the same command and role. Without a ``name``, they are named after the
     command.
+
+    If the project has a council, the workers of a team are one member, which also reviews. It takes the role ``seat``,
+    or any. With ``uses_home_key``, it signs with the repository's own key, and no key is registered for it.
     """
 
     launcher: ProcessLauncher
     role: AttemptRole
     count: int
     name: str | None = None
+    seat: str | None = None
+    uses_home_key: bool = False
 
 
 async def run_agents(
@@ -58,10 +65,12 @@ async def run_agents(
     sandbox: SandboxMode,
     say: Callable[[str], None],
     observe: Callable[[AgentStatus], None] | None = None,
+    budget: RunBudget | None = None,
 ) -> bool:
     """Run agents until they end. Return whether all did what they were asked to.
 
     If this is cancelled, they save their work and give their tasks back, for which they need the cluster.
+    ``budget`` replaces that of the options, for a process that runs agents in several repositories.
 
     Raises:
         RepositoryError: the remote does not respond.
@@ -80,7 +89,7 @@ async def run_agents(
     reserve = partial(_reserve_review_slot, home.folder / "reviews")
     coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.detect_account(home.top)}
     memory = MemoryTracker(options.memory, coding_agents, home.folder / "memory.json")
-    shared = SharedPoolState(memory, RunBudget(options.run_budget) if options.run_budget else None)
+    shared = SharedPoolState(memory, budget or (RunBudget(options.run_budget) if options.run_budget else None))
     teams = [replace(team, launcher=replace(team.launcher, checkout=home.top, budget=shared.budget)) for team in teams]
     pools = {
         team.launcher: LocalAgentPool(
@@ -91,21 +100,20 @@ async def run_agents(
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(open_client(home, home.key(), Policy(budget=CONNECT_TIMEOUT_SECONDS)))
         try:
-            await shared.view.read(person, member.project)
+            board = (await shared.view.read(person, member.project)).board
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
         watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_periodically(clock))
         stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(each) for each in watching])
-        agents: list[list[PoolAgent]] = []
+        starter, agents = _TeamStarter(home, person, stack), list[list[PoolAgent]]()
         for team in teams:
-            kind = Reviewer if team.role is AttemptRole.REVIEW else Worker
-            reserved = _reserve_agent_names(home, team)
-            for name in reserved:
-                stack.callback(os.close, name.lock)
-            joining = (register_and_announce(home, name, team.launcher.name, person) for name in reserved)
-            joined = [await stack.enter_async_context(each) for each in joining]
-            agents.append([kind(identity, client, member.project, pools[team.launcher]) for identity, client in joined])
+            if board.council:
+                reviewers = 0 if options.once else max(1, compute_reviewer_count(team.count, board.rules.approvals))
+                shared.runs_max = {AttemptRole.WORK: team.count, AttemptRole.REVIEW: reviewers}
+                agents += await starter.start_member(team, pools[team.launcher], reviewers)
+            else:
+                agents.append(await starter.start_team(team, pools[team.launcher]))
         everybody = [agent for team in agents for agent in team]
         for sentence in await repository.recover([agent.identity for agent in everybody]):
             say(sentence)
@@ -113,7 +121,71 @@ async def run_agents(
             pusher = SubmissionPusher(everybody[0].connection.board, repository, clock, say)
             stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(pusher.run())])
         async with announce_agents(everybody):
-            return await _run_teams(agents, options)
+            working = asyncio.ensure_future(_run_teams(agents, options))
+            await run_and_cancel_in_order(working, *(keeper.run() for keeper in starter.seat_keepers))
+            return working.result()
+
+
+@dataclass(frozen=True, slots=True)
+class _TeamStarter:
+    """Gives agents their names and keys. ``stack`` frees them, and ``person`` registers new keys."""
+
+    home: Home
+    person: Client
+    stack: AsyncExitStack
+    seat_keepers: list[SeatKeeper] = field(default_factory=list)
+
+    async def start_team(self, team: AgentTeam, pool: LocalAgentPool) -> list[PoolAgent]:
+        """Return the agents of a team in a project without a council. Each has a key of its own."""
+        if team.seat or team.uses_home_key:
+            raise ValueError("the project has no council, so there is no role to take; `swoosh up --council` makes one")
+        kind, project = Reviewer if team.role is AttemptRole.REVIEW else Worker, self.home.membership().project
+        joining = (
+            register_and_announce(self.home, name, team.launcher.name, self.person)
+            for name in self._hold(_reserve_agent_names(self.home, team))
+        )
+        joined = [await self.stack.enter_async_context(each) for each in joining]
+        return [kind(identity, client, project, pool) for identity, client in joined]
+
+    async def start_member(self, team: AgentTeam, pool: LocalAgentPool, reviewers: int) -> list[list[PoolAgent]]:
+        """Return the workers and the reviewers of one member of a council, and add its seat keeper."""
+        if team.role is AttemptRole.REVIEW:
+            raise ValueError("the project has a council, whose members both work and review; leave out --review")
+        own, client = await self._join_as_member(team)
+        member, project = Member(own.public_name, team.seat), self.home.membership().project
+        board = Board(client, project, pool.shared.view.board)
+        self.seat_keepers.append(SeatKeeper(member, board, pool.clock, pool.say, pool.shared.note_seat_change))
+
+        def create(kind: type[Worker | Reviewer], prefix: str, count: int) -> Iterator[PoolAgent]:
+            for name in self._hold(
+                names.reserve_numbered_names(self.home.folder / "agents", prefix, count) if count else []
+            ):
+                public_name = own.public_name + name.text.removeprefix(own.name)
+                identity = replace(own, name=name.text, public_name=public_name, lock=name.lock)
+                yield kind(identity, client, project, pool, member)
+
+        return [list(create(Worker, own.name, team.count)), list(create(Reviewer, f"{own.name}-review", reviewers))]
+
+    async def _join_as_member(self, team: AgentTeam) -> tuple[AgentIdentity, Client]:
+        """A member is named after its role if it can be. So it has the same key, and its seat, after a restart."""
+        named = replace(team, count=1, name=team.name or (team.seat and names.to_agent_name(team.seat)))
+        if not team.uses_home_key:
+            (name,) = self._hold(_reserve_agent_names(self.home, named))
+            return await self.stack.enter_async_context(
+                register_and_announce(self.home, name, team.launcher.name, self.person)
+            )
+        board, key_file = Board(self.person, self.home.membership().project), Path(self.home.membership().key)
+        public_name = (await board.names())[self.person.principal]
+        (name,) = self._hold(_reserve_agent_names(self.home, replace(named, name=names.to_agent_name(public_name))))
+        self.stack.push_async_callback(
+            cancel_and_wait, [asyncio.ensure_future(_announce_presence(self.person, public_name))]
+        )
+        return AgentIdentity(name.text, public_name, key_file, name.lock, team.launcher.name), self.person
+
+    def _hold(self, reserved: list[ReservedName]) -> list[ReservedName]:
+        for name in reserved:
+            self.stack.callback(os.close, name.lock)
+        return reserved
 
 
 def _reserve_agent_names(home: Home, team: AgentTeam) -> list[ReservedName]:

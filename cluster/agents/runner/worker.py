@@ -38,7 +38,7 @@ from cluster.agents.policy.attempts.supervision import AttemptClaimLost, Forward
 from cluster.agents.policy.runs import AgentUnavailability, FinishedAgentRun
 from cluster.agents.policy.scheduling.routing import build_own_worker_pool
 from cluster.agents.policy.submissions import findings
-from cluster.agents.runner import prompts
+from cluster.agents.runner import prompts, role_prompt
 from cluster.agents.runner.attempt import ClaimLost, MessageUnread, StepNotAccepted, TaskAttempt
 from cluster.agents.runner.planning import InvalidProposal, PlanningAttempt, ProposalRefused
 from cluster.agents.runner.pool import PoolAgent, TurnOutcome
@@ -98,18 +98,17 @@ class Worker(PoolAgent):
         """Return the tasks that this agent still holds from before a crash, or else those that its pool should
         claim.
         """
-        offers = self.pool.shared.get_offers(board)
-        if only := self.pool.options.only_goal:
-            return [
-                name
-                for name in (*offers.list_claimed_tasks(self.connection.principal), *board.ready)
-                if name == only.name
-            ]
-        if claimed := offers.list_claimed_tasks(self.connection.principal):
+        pool, size, principal = self.pool, self.pool.size[self.role], self.connection.principal
+        offers = pool.shared.get_offers(board)
+        claimed = offers.list_claimed_tasks(principal)
+        if self.member:  # its other workers have claims with the same key
+            claimed = [name for name in claimed if not pool.shared.is_chosen_with_key(self, name)]
+        if only := pool.options.only_goal:
+            return [name for name in (*claimed, *board.ready) if name == only.name]
+        if claimed:
             return claimed
-        pool, size = self.pool, self.pool.size[self.role]
-        own = build_own_worker_pool(pool.options.labels, self.identity.kind, size)
-        names = offers.iter_tasks_for_pool(own, pool.shared.list_chosen_open_tasks(board))
+        own = build_own_worker_pool(self.labels, self.identity.kind, size)
+        names = offers.iter_tasks_for_pool(own, pool.shared.list_chosen_open_tasks(board), principal=principal)
         return (
             names
             if pool.options.once
@@ -321,9 +320,13 @@ class Worker(PoolAgent):
         untrusted = is_untrusted_task(attempt.task, board.tasks)
         shell = launcher.shell(check, is_untrusted=untrusted)
         if isinstance(attempt, PlanningAttempt):
-            prompt, plan_file = attempt.build_prompt(shell, follow_up), attempt.proposal_path
+            prompt, plan_file = attempt.build_prompt(shell, follow_up, self.member), attempt.proposal_path
         else:
-            prompt, plan_file = prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up).text, None
+            role = role_prompt.for_worker(self.member)
+            prompt, plan_file = (
+                prompts.build_worker_prompt(name, board, workspace.resumed, shell, follow_up, role).text,
+                None,
+            )
         log, title = build_transcript_name(name, attempt.number), attempt.task.title
         job = AgentJob(
             self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up),

@@ -40,7 +40,7 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     if missing is not None:
         return responses.build_outcome_response(missing)
     project_id = _find_project_with_old_id(node, event) or derive_brief_project_id(event)
-    wanted = build_brief_council(node.config.whoosh, node.signer.now_ms, event)
+    wanted = councils.add_descriptions(node, build_brief_council(node.config.whoosh, node.signer.now_ms, event), "", {})
     response = await adapter.propose_and_respond(
         request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
     )

@@ -25,14 +25,15 @@ from cluster.http.whoosh.adapter import (
 from cluster.node.automatic_votes import build_council_inputs, formation_inputs
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import RoleProfile, resolve_profile
+from cluster.providers.role_profiles import RoleProfile, owner_first, resolve_profile
 from cluster.providers.whoosh_settings import WhooshSettings, council_address, project_name
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
 from swoosh.regions.council import list_claimable_roles
-from swoosh.state import Council, Formation, Project, ProjectRegions, as_project
+from swoosh.settings import TASKS_ON_BOARD
+from swoosh.state import Council, CouncilRoleDescription, Formation, Project, ProjectRegions, as_project
 
 LOAD_SECONDS, LOOK_SECONDS = 5.0, 0.05
 _ROLE_LIST_FIELDS = ("core_roles", "roles", "planned_roles")
@@ -75,9 +76,27 @@ def parse_council_with_descriptions(node: Node, project_id: str, said: Mapping[s
     roles = {
         role: descriptions.parse_role_description(role, each) for each in listed if (role := _read_role_name(each))
     }
-    name, scanner = lenient.get_text(said, "project_name", "name"), node.secret_check.scanner
+    name = lenient.get_text(said, "project_name", "name")
+    return add_descriptions(node, wanted, "" if name == project_id else name, roles)
+
+
+def add_descriptions(
+    node: Node, wanted: CouncilRequest, name: str, roles: Mapping[str, CouncilRoleDescription]
+) -> CouncilRequest:
+    """Return the council with its project's name and the descriptions of its ``roles``, as far as they can be stored.
+
+    The members of a council on the board read only the log. So it also gets what the role file says, and the brief's
+    owner as its first role.
+    """
+    if node.machine.registry.setting("council_tasks") == TASKS_ON_BOARD:
+        profiles = node.config.whoosh.profiles
+        named = (*wanted.roles, *wanted.formation.optional_roles)
+        roles = {role: descriptions.complete(roles.get(role, CouncilRoleDescription(role)), profiles) for role in named}
+        required = owner_first(profiles.get(role, RoleProfile(role)) for role in wanted.roles)
+        wanted = wanted._replace(roles=tuple(each.role_name for each in required))
+    scanner = node.secret_check.scanner
     formation, warnings = descriptions.add_storable_descriptions(
-        wanted.formation, "" if name == project_id else name, tuple(roles.values()), node.chart, scanner
+        wanted.formation, name, tuple(roles.values()), node.chart, scanner
     )
     return wanted._replace(formation=formation, warnings=warnings)
 

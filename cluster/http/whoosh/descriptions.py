@@ -13,6 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from cluster.providers import lenient
+from cluster.providers.role_profiles import RoleProfile
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, limits
 from swoosh.chart import Chart
@@ -31,6 +32,17 @@ def parse_role_description(name: str, role: Mapping[str, Any]) -> CouncilRoleDes
         display_name=lenient.get_text(role, "agent_name", "display_name"),
         description=lenient.get_text(role, "description"),
         skills=lenient.get_text_list(role, "required_skills", "skills", "capabilities"),
+    )
+
+
+def complete(role: CouncilRoleDescription, profiles: Mapping[str, RoleProfile]) -> CouncilRoleDescription:
+    """Return a description with the values of the role file in place of those that it leaves out."""
+    profile = profiles.get(role.role, RoleProfile(role.role))
+    return CouncilRoleDescription(
+        role=role.role,
+        display_name=role.display_name or profile.display_name,
+        description=role.description or profile.description,
+        skills=role.skills or profile.capabilities,
     )
 
 

@@ -57,7 +57,7 @@ async def test_a_pool_that_waits_in_vain_for_a_login_counts_as_gone(story):
         await until(lambda: pools(story))
         for _ in range(3):
             agent.availability.start_cooldown(AgentUnavailability(AttemptCause.LOGIN, "log in"), 1, 1)
-        agent.pool.changed[agent.role].wake()
+        agent.pool.wake_announcers()
         await until(lambda: not pools(story))
 
 

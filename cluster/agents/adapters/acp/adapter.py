@@ -16,6 +16,8 @@ from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.text import to_short_line
 from swoosh.state import AttemptRole
 
+SCRIPTED = "--scripted"
+"""Marks the program of `swoosh dev --sample`, which uses no model and no account."""
 _PERMISSION_NOTES_BY_ROLE = {
     AttemptRole.WORK: "Other commands than {} may have to wait for a person's permission, "
     "perhaps for hours. Use your tools for reading and editing files where they are enough.",
@@ -33,8 +35,8 @@ class AcpAdapter:
     """
 
     def __init__(self, words: Sequence[str], agents: Mapping[str, type[CodingAgent]]) -> None:
-        self._allows_commands = ALLOW_COMMANDS_FLAG in words[:1]
-        words = words[self._allows_commands :]
+        self._allows_commands, self._is_scripted = ALLOW_COMMANDS_FLAG in words[:1], SCRIPTED in words[:1]
+        words = words[self._allows_commands or self._is_scripted :]
         if not words or words[0].startswith("-"):
             raise ValueError(
                 f"--agent takes 'acp [{ALLOW_COMMANDS_FLAG}] COMMAND', "
@@ -71,8 +73,10 @@ class AcpAdapter:
             note += " The same holds for the agents that do the tasks."
         return replace(usual, words=self.words, note=note)
 
-    def detect_account(self, checkout: Path | None) -> BillingAccount:
+    def detect_account(self, checkout: Path | None) -> BillingAccount | None:
         """Return the account that pays for the model. It can be detected only for a known agent."""
+        if self._is_scripted:
+            return None
         return self.known.detect_account(checkout) if self.known else BillingAccount()
 
     def detect_own_sandbox(self, checkout: Path | None) -> None:

@@ -33,7 +33,7 @@ _VERBS_BY_COMMIT_TYPE = {
 Any other title is a `chore`.
 """
 _MERGE_SUBJECT_PREFIX = re.compile(r"^Merge task \S+: ")
-_PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Closes): .+$", re.MULTILINE)
+_PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Done-as|Closes): .+$", re.MULTILINE)
 
 
 def are_conventional_commits(subjects: Sequence[str]) -> bool:
@@ -71,8 +71,8 @@ def build_messages_with_trailers(
 
 
 def extract_done_by_trailers(merged: str) -> list[str]:
-    """Return the ``Done-by`` trailer, which names the agent, from the message of a task's merge."""
-    return [each for each in _PRESERVED_TRAILER_PATTERN.findall(merged) if each.startswith("Done-by")]
+    """Return the trailers that name the agent and its role, from the message of a task's merge."""
+    return [each for each in _PRESERVED_TRAILER_PATTERN.findall(merged) if each.startswith("Done-")]
 
 
 def ensure_change_trailer(name: SubmissionReference, message: str) -> str:

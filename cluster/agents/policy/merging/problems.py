@@ -71,6 +71,10 @@ class MergerProblem(StrEnum):
     """The forge has merged a pull request, and the base branch lacks its change. Statechart 6 records that itself."""
     REWORK_UNMERGED = "rework_unmerged"
     """A pull request was merged while its task was being reworked."""
+    CONTENT_UNAVAILABLE = "content_unavailable"
+    """A council's driver cannot read the repository."""
+    BRIEF_UNUSABLE = "brief_unusable"
+    """The brief with which a council was requested gives no task."""
 
 
 HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
@@ -84,6 +88,10 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
     MergerProblem.REPOSITORY_ERROR: NoticeHeading(
         "Repository", "The merger cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
+    MergerProblem.CONTENT_UNAVAILABLE: NoticeHeading(
+        "Repository", "The council cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
+    ),
+    MergerProblem.BRIEF_UNUSABLE: NoticeHeading("Brief", "The brief gives no task"),
     MergerProblem.FORGE_UNAVAILABLE: NoticeHeading(
         "Forge", "Pull requests are not followed", after_ms=NOTICE_GRACE_PERIOD_MS
     ),

@@ -19,6 +19,7 @@ from cluster.agents.policy.rules import is_inside_repository
 from cluster.agents.policy.scheduling.routing import PresentWorkers
 from cluster.agents.policy.text import format_name_list, to_one_line, to_short_line
 from swoosh import limits, text
+from swoosh.board_council import ROLE_PREFIX, BoardCouncil, role_label
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.merkle import MerkleMap
 from swoosh.regions.board.adding import describe_clashes
@@ -63,6 +64,7 @@ class _AgentTaskJson(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
     acceptance_command: str | None = None
+    role: str | None = None
 
 
 def read_proposal(
@@ -87,13 +89,8 @@ def read_proposal(
             (), [*misshapen, f"a task has only these members: {', '.join(_AgentTaskJson.__struct_fields__)}"]
         )
     tasks = tuple(map(_convert_to_proposed_task, written))
-    return ParsedProposal(
-        tasks,
-        [
-            *find_proposal_errors(tasks, board),
-            *(f for each in written for f in _find_agent_only_errors(each, label_sets)),
-        ],
-    )
+    own_faults = (fault for each in written for fault in _find_agent_only_errors(each, label_sets, board.council))
+    return ParsedProposal(tasks, [*find_proposal_errors(tasks, board), *own_faults])
 
 
 def _parse_task_list(data: bytes | None) -> list[Any]:
@@ -118,12 +115,15 @@ def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:
     criteria = "\n- ".join(filter(None, map(to_one_line, task.acceptance)))
     body = f"{task.text.strip()}\n\n{_ACCEPTANCE_CRITERIA_PREFIX}{criteria}" if criteria else task.text
     command = task.acceptance_command or msgspec.UNSET
+    labels = (*task.labels, role_label(task.role)) if task.role else task.labels
     return normalize_proposed_task(
-        ProposedTask(task.id, task.title, body, task.after, task.priority, task.labels, task.files, command)
+        ProposedTask(task.id, task.title, body, task.after, task.priority, labels, task.files, command)
     )
 
 
-def _find_agent_only_errors(task: _AgentTaskJson, label_sets: Sequence[Collection[str]]) -> Iterator[str]:
+def _find_agent_only_errors(
+    task: _AgentTaskJson, label_sets: Sequence[Collection[str]], council: BoardCouncil | None
+) -> Iterator[str]:
     """Yield the errors for which only an agent's proposal is refused.
 
     A person who edits a proposal knows what they want.
@@ -135,6 +135,10 @@ def _find_agent_only_errors(task: _AgentTaskJson, label_sets: Sequence[Collectio
         yield (
             f"task {name} needs the labels {to_short_line(', '.join(task.labels))}, which no agent has; leave them out"
         )
+    roles = [seat.role for seat in council.members] if council else []
+    if task.role and task.role not in roles:
+        advice = f"choose one of {', '.join(roles)}" if roles else "leave it out"
+        yield f"task {name} is for the role {to_short_line(task.role, 80)}, which nobody holds; {advice}"
 
 
 def format_proposal_json(tasks: Iterable[ProposedTask]) -> str:
@@ -146,15 +150,17 @@ def format_proposal_json(tasks: Iterable[ProposedTask]) -> str:
         members = (
             get_proposed_task_fields(task) | {"acceptance": (), "acceptance_command": task.acceptance or ()} | members
         )
+        if role := next((each for each in task.labels if each.startswith(ROLE_PREFIX)), None):
+            others = tuple(each for each in task.labels if each != role)
+            members |= {"labels": others, "role": role.removeprefix(ROLE_PREFIX)}
         lines.append(json.dumps({name: value for name, value in members.items() if value != ()}, ensure_ascii=False))
     return '{"tasks": [\n  ' + ",\n  ".join(lines) + "\n]}"
 
 
 def list_pool_label_sets(snapshot: FullBoardSnapshot, now_ms: int) -> list[tuple[str, ...]]:
-    """List the label sets of the worker pools that are present. Leave out pools without labels."""
-    return sorted(
-        {pool.labels for pool in PresentWorkers.from_announced_pools(snapshot.pools, now_ms).pools if pool.labels}
-    )
+    """List the label sets of the worker pools that are present. Leave out roles, and pools without labels."""
+    pools = PresentWorkers.from_announced_pools(snapshot.pools, now_ms).pools
+    return sorted({tuple(each for each in pool.labels if not each.startswith(ROLE_PREFIX)) for pool in pools} - {()})
 
 
 # --- any proposal, also an edited one ---------------------------------------------------------------------------------

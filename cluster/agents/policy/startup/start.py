@@ -41,12 +41,15 @@ class BoardOptions:
     """Holds the options that change the board.
 
     ``forge`` is True for --forge, False for --no-forge, and None for neither.
+
+    ``council`` is the same for --council.
     """
 
     rules: RuleOptions = field(default_factory=RuleOptions)
     forge: bool | None = None
     has_plans: bool = False
     goal: NewGoal | None = None
+    council: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

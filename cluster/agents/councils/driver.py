@@ -1,0 +1,252 @@
+"""Takes a project whose council works on the board through its life: ingestion, environment, and the cycles.
+
+It reads the board, asks ``policy/cycle.py`` what is due, does that, and starts over. It keeps nothing that a restart
+would miss, and several drivers may serve one project. `swoosh up` and `swoosh helper` run it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from cluster.agents.councils import ingestion
+from cluster.agents.councils.briefs import build_brief_steps
+from cluster.agents.councils.interfaces import ProjectContent
+from cluster.agents.councils.policy.cycle import Ingest, Propose, RunTrial, Wait, decide_cycle_step
+from cluster.agents.interfaces import RepositoryError, SetupFailed
+from cluster.agents.plans.applying import apply_sync_steps
+from cluster.agents.policy.merging.problems import MergerProblem, format_full_warning
+from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.text import format_count_with_noun, format_name_list, sanitize_text, to_one_line
+from cluster.agents.steps import propose_with_text
+from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.together import run_until_first_ends
+from swoosh import limits
+from swoosh.board_council import BoardCouncil
+from swoosh.client import Accepted, Board, Outcome, Refused, Unavailable
+from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, FullBoardSnapshot
+from swoosh.outcome import Code
+from swoosh.state import MergeWarning, TaskRules
+
+RETRY_SECONDS, ERROR_SECONDS, IDLE_SECONDS = 1.0, 10.0, 60.0
+"""How long to wait after a refusal, after an error in the repository, and at most without news."""
+_IGNORED_TRANSITIONS = tuple(each for each in PROGRESS_ONLY_TRANSITIONS if each != "AGENTS_PRESENT")
+_PLANNING_PHASES = ("IDLE", "PLAN")
+_TASKS_NAMED = 8
+
+
+class _NewestSource(NamedTuple):
+    """The source of the branch's newest commit, when it was read, and what the log said about the branch then."""
+
+    source: str
+    read_at: float
+    context: tuple[object, ...]
+
+
+class CouncilDriver:
+    """Serves one project. The client of ``board`` needs the role operator or ``proposer:*``."""
+
+    def __init__(self, board: Board, content: ProjectContent, clock: Clock, say: Callable[[str], None]) -> None:
+        self._board, self._content, self._clock, self._say = board, content, clock, say
+        self._changed = asyncio.Event()
+        self._newest: _NewestSource | None = None
+        self._has_read_brief = False
+        self._last_problem: str | None = None
+
+    async def run(self) -> None:
+        """Take the steps that are due. Return once the project has no council on the board.
+
+        Raises:
+            Rejected: the cluster does not let this caller read the project.
+        """
+        await run_until_first_ends(self._watch(), self._serve())
+
+    async def _watch(self) -> None:
+        async for _ in self._board.changes(*_IGNORED_TRANSITIONS):
+            self._changed.set()
+
+    async def _serve(self) -> None:
+        while True:
+            self._changed.clear()
+            try:
+                snapshot = await self._board.snapshot()
+                if snapshot.board.council is None:
+                    return
+                seconds = await self._advance(snapshot, snapshot.board.council)
+            except Unavailable as error:
+                seconds = max(RETRY_SECONDS, error.retry_after)
+            except (RepositoryError, OSError) as error:
+                await self._report_repository_error(error)
+                await self._clock.sleep(ERROR_SECONDS)
+                continue
+            if seconds:
+                with suppress(TimeoutError):
+                    await run_with_timeout(self._clock, seconds, self._changed.wait())
+
+    async def _advance(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> float:
+        """Do the next thing that is due. Return how long to wait for news afterwards."""
+        if council.is_held:
+            await self._explain_quarantine()
+            return IDLE_SECONDS
+        rules, is_planning = snapshot.board.rules, council.phase in _PLANNING_PHASES
+        if not rules.base:
+            branches = {
+                "base": await self._content.find_default_branch(),
+                "target": rules.target or DEFAULT_TARGET_BRANCH,
+            }
+            return self._choose_pause(await self._propose("TASK_BRANCHES_SET", branches))
+        if not self._has_read_brief:
+            return await self._add_brief(snapshot)
+        is_current = not is_planning or await self._is_content_current(snapshot, council)
+        decision = decide_cycle_step(snapshot, is_content_current=is_current)
+        if isinstance(decision, Propose | Wait):
+            await self._clear_warnings(snapshot)
+        match decision:
+            case Propose() as step:
+                outcome = await self._propose(step.transition, step.inputs, step.window_id)
+                if isinstance(outcome, Accepted) and (news := _describe_step(step, council)):
+                    self._say(news)
+                return self._choose_pause(outcome)
+            case Ingest():
+                return await self._ingest(rules)
+            case RunTrial(setup):
+                return await self._run_trial(rules, setup)
+            case Wait(_, seconds):
+                longest = self._content.poll_seconds if is_planning else IDLE_SECONDS
+                return longest if seconds is None else min(max(seconds, 0.01), longest)
+
+    # --- the brief ----------------------------------------------------------------------------------------------------
+
+    async def _add_brief(self, snapshot: FullBoardSnapshot) -> float:
+        """Add the brief of a project that a webhook or a request has created, if its board is still empty."""
+        state = await self._board.client.state(self._board.project, projection=["Meta"])
+        meta = state.projection["Meta"] if state else {}
+        if meta.get("Formation") and not snapshot.board.tasks:
+            try:
+                if failure := await apply_sync_steps(self._board, build_brief_steps(meta["Brief"])):
+                    return self._choose_pause(failure)
+            except ValueError as error:
+                advice = f"Add one: swoosh task add --project {self._board.project} 'TITLE'"
+                await self._warn(
+                    MergeWarning(
+                        MergerProblem.BRIEF_UNUSABLE, sanitize_text(f"the brief gives no task: {error}"), advice
+                    )
+                )
+        self._has_read_brief = True
+        return 0.0
+
+    # --- content and environment --------------------------------------------------------------------------------------
+
+    async def _is_content_current(self, snapshot: FullBoardSnapshot, council: BoardCouncil) -> bool:
+        """Return whether the newest commit is the one that was ingested last.
+
+        The branch is read again in each cycle, after each merge that the log records, and at the polling interval.
+        """
+        board, now = snapshot.board, self._clock.monotonic()
+        context = council.cycle, snapshot.queue.commit, board.totals.finished, board.rules.base, board.rules.delivery
+        newest = self._newest
+        if newest is None or newest.context != context or now >= newest.read_at + self._content.poll_seconds:
+            newest = self._newest = _NewestSource(await self._content.find_source(board.rules), now, context)
+        if tuple(council.sources) != (newest.source,) and newest.read_at != now:  # another driver may know a newer one
+            newest = self._newest = _NewestSource(await self._content.find_source(board.rules), now, context)
+        return tuple(council.sources) == (newest.source,)
+
+    async def _ingest(self, rules: TaskRules) -> float:
+        state = await self._board.client.state(self._board.project, projection=ingestion.REGIONS)
+        assert state is not None, "the project has a board"
+        newest = self._newest.source if self._newest else await self._content.find_source(rules)
+        step = await ingestion.prepare_ingestion_step(state, self._content, newest)
+        # Other steps of the project do not matter, but another driver's step in the same region does.
+        region = "Policy" if step.transition == "INGESTION_REJECTED" else "Ingestion"
+        outcome = await self._board.client.propose(
+            step.transition, project=self._board.project, inputs=step.inputs, decided_on=state.hash_of(region)
+        )
+        return self._choose_pause(outcome)
+
+    async def _explain_quarantine(self) -> None:
+        """If the project is on hold because of a quarantine, say what was found and how to go on."""
+        project = self._board.project
+        state = await self._board.client.state(project, projection=["Policy"])
+        if state and (policy := state.projection["Policy"])["Phase"] == "QUARANTINED":
+            places = format_name_list([to_one_line(each["Location"]) for each in policy["Findings"]], _TASKS_NAMED)
+            self._tell_once(
+                f"The project is quarantined, and no agent runs: {to_one_line(policy['Rationale'])}, at {places}. If that "
+                f"is no real secret, type: swoosh quarantine release --project {project} --reason 'A test key'"
+            )
+
+    async def _run_trial(self, rules: TaskRules, setup: str) -> float:
+        passed, output = True, ""
+        try:
+            await self._content.run_trial(rules)
+        except SetupFailed as error:
+            passed, output = False, sanitize_text(str(error))[-limits.TEXT_CHARS_MAX :]
+            self._say(
+                f"{output}\nThe council waits for its setup. Commit a fix, or name another command with "
+                "`swoosh up --setup 'COMMAND'`."
+            )
+        inputs = {"setup": setup, "passed": passed}
+        outcome = await propose_with_text(
+            lambda text: self._propose("ENVIRONMENT_TRIAL_RECORDED", {**inputs, "output": text}), output
+        )
+        if not isinstance(outcome, Accepted):  # a trial is too expensive to repeat at every change of the board
+            await self._clock.sleep(ERROR_SECONDS)
+        return self._choose_pause(outcome)
+
+    # --- steps and problems -------------------------------------------------------------------------------------------
+
+    async def _propose(self, transition: str, inputs: Mapping[str, Any], window_id: str = "") -> Outcome:
+        return await self._board.client.propose(
+            transition, project=self._board.project, inputs=inputs, window_id=window_id, on_stale="resubmit"
+        )
+
+    def _choose_pause(self, outcome: Outcome) -> float:
+        """Return how long to wait after a step. Tell the user of a refusal that no later decision will avoid."""
+        if isinstance(outcome, Accepted):
+            return 0.0
+        if isinstance(outcome, Refused) and outcome.code in (Code.NOT_AUTHORISED, Code.INPUTS_INVALID):
+            self._tell_once(f"The council cannot go on: {explain_unaccepted_step(outcome)}")
+            return ERROR_SECONDS
+        return RETRY_SECONDS
+
+    async def _report_repository_error(self, error: Exception) -> None:
+        text = sanitize_text(f"the council cannot use the repository: {error}")[: limits.TEXT_CHARS_MAX]
+        with suppress(Unavailable):
+            await self._warn(MergeWarning(MergerProblem.CONTENT_UNAVAILABLE, text, "SWOOSH tries again by itself."))
+
+    async def _warn(self, warning: MergeWarning) -> None:
+        """Print a warning and record it, unless it is the same as the last problem."""
+        if self._tell_once(format_full_warning(warning)):
+            await self._board.warn(warning)
+
+    async def _clear_warnings(self, snapshot: FullBoardSnapshot) -> None:
+        """Clear the warnings whose cause is gone. It is called once nothing in the repository is left to do."""
+        for each in snapshot.queue.warnings or ():
+            is_brief_replaced = each.code == MergerProblem.BRIEF_UNUSABLE and snapshot.board.tasks
+            if is_brief_replaced or each.code == MergerProblem.CONTENT_UNAVAILABLE:
+                await self._board.clear_warning(each)
+                self._last_problem = None
+
+    def _tell_once(self, problem: str) -> bool:
+        is_new, self._last_problem = problem != self._last_problem, problem
+        if is_new:
+            self._say(problem)
+        return is_new
+
+
+def _describe_step(step: Propose, council: BoardCouncil) -> str | None:
+    """Return the news for the user about a step that was accepted, if it is worth a line."""
+    match step.transition:
+        case "EXECUTION_BEGUN":
+            roles = format_name_list([seat.role for seat in council.seats if seat.principal], limits.ROLES_MAX)
+            return f"The content is pinned, the environment is ready, and the council is elected: {roles}."
+        case "CYCLE_PLAN_LOCKED":
+            return f"Cycle {step.inputs['cycle']} begins, with {format_name_list(list(step.inputs['tasks']), _TASKS_NAMED)}."
+        case "CYCLE_WORK_ACCEPTED":
+            tasks = [each["task"] for each in step.inputs["submissions"]]
+            names = f": {format_name_list(tasks, _TASKS_NAMED)}" if tasks else ""
+            return f"Cycle {council.cycle} accepts {format_count_with_noun(len(tasks), 'task')}{names}."
+        case _:
+            return None

@@ -1,0 +1,59 @@
+"""Finds the next step of ingestion for a council on the board, and does the work in the repository that it needs.
+
+The source names a commit, and is recorded first. So every later step has only one possible result, whichever driver
+takes it.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import msgspec
+
+from cluster.agents.councils.interfaces import CommitMissing, ProjectContent
+from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.report import breach, select_quarantining_findings
+from swoosh.client import State
+from swoosh.guards import is_finding_released
+from swoosh.state import IngestionRegion, Policy
+
+REGIONS = ("IngestionRegion", "Policy")
+"""The regions that ``prepare_ingestion_step`` reads."""
+
+
+class IngestionStep(NamedTuple):
+    """A transition of ingestion, with its inputs."""
+
+    transition: str
+    inputs: dict[str, Any]
+
+
+async def prepare_ingestion_step(state: State, content: ProjectContent, newest: str) -> IngestionStep:
+    """Return the next step toward pinning the source ``newest``. A version that is being built is finished first."""
+    ingestion = msgspec.convert(state.projection["IngestionRegion"], IngestionRegion)
+    if ingestion.phase == "DISCOVER":
+        return IngestionStep("INGESTION_SOURCES_RESOLVED", {"sources": [newest]})
+    if ingestion.phase == "READY":
+        return IngestionStep("INGESTION_REINDEX_REQUESTED", {"reason": "the branch has moved", "sources": [newest]})
+    try:
+        return await _prepare_build_step(ingestion, msgspec.convert(state.projection["Policy"], Policy), content)
+    except CommitMissing as error:
+        return IngestionStep("INGESTION_FAILED", {"reason": str(error)})
+
+
+async def _prepare_build_step(ingestion: IngestionRegion, policy: Policy, content: ProjectContent) -> IngestionStep:
+    if len(ingestion.source_set) != 1:
+        raise CommitMissing("a council on the board ingests one commit, and not several sources")
+    (source,) = ingestion.source_set
+    if ingestion.phase == "FETCH":
+        return IngestionStep("INGESTION_FETCHED", {"content_hash": await content.hash_content(source)})
+    if ingestion.phase == "INDEX":
+        return IngestionStep("INGESTION_INDEXED", {"content_hash": ingestion.candidate})
+    findings = [
+        each
+        for each in select_quarantining_findings(await content.scan(source))
+        if not is_finding_released(policy, each.rule, each.location, each.value_hash)
+    ]
+    if findings:
+        return IngestionStep("INGESTION_REJECTED", breach(findings, BUILT_IN, "the repository"))
+    return IngestionStep("INGESTION_VALIDATED", {"outcomes": {"scan": "ok"}})

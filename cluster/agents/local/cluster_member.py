@@ -1,0 +1,162 @@
+"""What `swoosh agent --key` does: it takes a seat in the councils of a cluster's projects, with one key for all.
+
+It needs no checkout. Each project gets a clone in the user's cache, and agents of its own. They start once the project
+has work and a seat for this key.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from cluster.agents.councils.policy.seats import Standby, choose_seat
+from cluster.agents.home import Home, Membership, open_cached_clone
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.receipts.registry import read_identities
+from cluster.network.repositories import parse_repository_address
+from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.together import cancel_and_wait, run_until_first_ends
+from swoosh.client import Board, Client, ClientError, Key, Rejected, Unavailable
+from swoosh.client.client import RESYNC_EVENT_ID
+
+LOOK_SECONDS, RETRY_SECONDS = 60.0, 2.0
+"""How often the councils without a seat for this key are read again, and how soon after the cluster was away."""
+_AWAKENING_PREFIXES = ("COUNCIL_", "TASKS_ADDED", "TASK_REOPENED")
+"""The transitions after which a project may need a member that it did not need before."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterAccess:
+    """How to reach a cluster, and which of its projects to serve. If none is named, all are served."""
+
+    endpoints: tuple[str, ...]
+    key: Key
+    token: str | None = field(default=None, repr=False)
+    projects: Collection[str] = ()
+
+
+@dataclass(slots=True)
+class ClusterMember:
+    """Serves the councils of one cluster.
+
+    Attributes:
+        role: the only role that it takes, or None for any.
+        list_projects: gives the rows of ``GET /projects``.
+        run_agents: runs the member's agents in the clone of a project, whose ``Home`` has this key.
+    """
+
+    access: ClusterAccess
+    role: str | None
+    list_projects: Callable[[Client], AsyncIterator[Mapping[str, Any]]]
+    run_agents: Callable[[Home], Awaitable[object]]
+    clock: Clock
+    say: Callable[[str], None]
+    _candidates: set[str] = field(default_factory=set, init=False)
+    """The projects that may need this member, and in which its agents do not run."""
+    _to_check: set[str] = field(default_factory=set, init=False)
+    _has_missed_events: bool = field(default=True, init=False)
+    _changed: asyncio.Event = field(default_factory=asyncio.Event, init=False)
+    _serving: dict[str, asyncio.Future[None]] = field(default_factory=dict, init=False)
+
+    async def run(self) -> None:
+        """Serve councils until this is cancelled. The agents then save their work, and give their tasks back.
+
+        Raises:
+            PermissionError: the key is not registered as an agent.
+            ClientError: no node responded at the start, or the cluster does not let this caller read.
+        """
+        async with Client(self.access.endpoints, key=self.access.key, token=self.access.token) as client:
+            name = await _read_own_name(client)
+            self.say(f"{name} waits for a council that has {f'the role {self.role}' if self.role else 'a role'} free.")
+            try:
+                await run_until_first_ends(self._watch(client), self._join_councils(client, name))
+            finally:
+                await cancel_and_wait(list(self._serving.values()))
+
+    async def _watch(self, client: Client) -> None:
+        async for event in client.watch("*", after=RESYNC_EVENT_ID):
+            if not event.id:  # the stream has just begun, or has a gap
+                self._has_missed_events = True
+                self._changed.set()
+            elif event.transition.startswith(_AWAKENING_PREFIXES):
+                self._to_check.add(event.project)
+                self._changed.set()
+
+    async def _join_councils(self, client: Client, name: str) -> None:
+        next_look = self.clock.monotonic() + LOOK_SECONDS
+        while True:
+            self._changed.clear()
+            if self.clock.monotonic() >= next_look:
+                self._to_check |= self._candidates
+                next_look = self.clock.monotonic() + LOOK_SECONDS
+            try:
+                await self._check_projects(client, name)
+            except Unavailable:
+                await self.clock.sleep(RETRY_SECONDS)
+                continue
+            with suppress(TimeoutError):
+                await run_with_timeout(self.clock, next_look - self.clock.monotonic(), self._changed.wait())
+
+    async def _check_projects(self, client: Client, name: str) -> None:
+        if self._has_missed_events:
+            rows = [row async for row in self.list_projects(client)]
+            self._to_check |= {row["project"] for row in rows if _has_council(row["phases"])}
+            self._has_missed_events = False
+        while self._to_check:
+            project = self._to_check.pop()
+            is_wanted = not self.access.projects or project in self.access.projects
+            try:
+                if is_wanted and project not in self._serving and await self._needs_member(client, project, name):
+                    self._serving[project] = asyncio.ensure_future(self._serve(client, project))
+            except Unavailable:
+                self._to_check.add(project)
+                raise
+
+    async def _needs_member(self, client: Client, project: str, name: str) -> bool:
+        """Return whether a project has work, and a seat for this key. Remember it if it may have a seat later."""
+        self._candidates.discard(project)
+        try:
+            board = (await Board(client, project).excerpt()).board
+        except Rejected:  # it was erased, or this key may not read it
+            return False
+        totals = board.totals
+        if board.council is None or 0 < totals.finished >= sum(totals.counts.values()) + totals.removed:
+            return False
+        if isinstance(choose_seat(board.council, client.principal, name, self.role), Standby):
+            self._candidates.add(project)
+            return False
+        return True
+
+    async def _serve(self, client: Client, project: str) -> None:
+        """Run the agents for one project. After an error, it is looked at again. Agents that quit stay away."""
+        try:
+            await self.run_agents(await self._open_home(client, project))
+        except (RepositoryError, OSError, ValueError, ClientError) as error:
+            self.say(f"{project}: {error}")
+            await self.clock.sleep(LOOK_SECONDS)
+            self._candidates.add(project)
+            del self._serving[project]
+
+    async def _open_home(self, client: Client, project: str) -> Home:
+        state = await client.state(project, projection=["Meta"])
+        if not (state and (repository := state.projection["Meta"]["Repository"])):
+            raise ValueError("the project names no repository, so no agent can work on it")
+        home = await open_cached_clone(parse_repository_address(repository), owner=f"{project} {client.principal}")
+        home.join(Membership(self.access.endpoints, project), self.access.key, self.access.token)
+        home.register()
+        return home
+
+
+def _has_council(phases: Mapping[str, str]) -> bool:
+    return phases.get("Council", "PLAN_ROLES") != "PLAN_ROLES" and phases.get("Lifecycle") != "TERMINATED"
+
+
+async def _read_own_name(client: Client) -> str:
+    identity = (await read_identities(client)).get(client.principal)
+    if identity is None or identity.revoked or "agent" not in identity.roles:
+        command = f"swoosh identity add NAME {client.principal} --role agent --key admin.pem"
+        raise PermissionError(f"this key is not registered as an agent. To register it, an admin runs: {command}")
+    return identity.name

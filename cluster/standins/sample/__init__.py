@@ -1,0 +1,1 @@
+"""The sample project of `swoosh dev --sample`: a small repository with a design brief, and a scripted agent."""

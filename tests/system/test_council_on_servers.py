@@ -1,0 +1,78 @@
+"""An issue at a real Gitea becomes a council, a plan and pull requests, with the commands of docs/councils.md."""
+
+import json
+import shutil
+
+import pytest
+
+from tests.docs.pages import blocks
+from tests.helpers.gitea import needs_gitea, shared_gitea
+from tests.helpers.machines import machine, until
+
+__all__ = ["machine"]
+pytestmark = [needs_gitea, pytest.mark.extended, pytest.mark.timeout(600)]
+
+SECRET = "a-secret-gitea-signs-with"
+ROLES = """roles:
+  writer: {description: Writes the manual., core: true}
+  lead: {description: Keeps the API small., core: true, default_brief_owner: true}
+"""
+PLAN = [
+    {"id": "parser", "title": "Write the parser", "acceptance": ["It parses"], "role": "lead"},
+    {"id": "manual", "title": "Describe it", "acceptance": ["It is described"], "role": "writer", "after": ["parser"]},
+]
+WORK = """
+cp "$SWOOSH_TASK_FILE" {folder}/prompt-$SWOOSH_TASK_ID
+if test -n "$SWOOSH_PLAN_FILE"; then echo '{plan}' > "$SWOOSH_PLAN_FILE"; else echo done > "$SWOOSH_TASK_ID.txt"; fi
+echo Done.
+"""
+
+
+async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
+    gitea, cluster = shared_gitea(), found("--windows", "tidal:3")
+    atlas = gitea.new_repository(private=True)
+    (tmp_path / "roles.yaml").write_text(ROLES)
+    cluster.write_sealed_file("gitea.age", SECRET)
+    cluster.append_config_section(f'[whoosh]\ngitea_secret = "gitea.age"\nroles = "{tmp_path / "roles.yaml"}"')
+    cluster.start()
+    await cluster.wait_until_ready()
+    hook = {"url": f"{cluster.endpoints[0]}/webhooks/gitea", "content_type": "json", "secret": SECRET}
+    atlas.call("ada", "POST", "/hooks", type="gitea", active=True, events=["issues", "issue_label"], config=hook)
+
+    work = WORK.format(folder=tmp_path, plan=json.dumps(PLAN))
+    everybody = admin, first, second = [machine(name, work=work) for name in ("admin", "first", "second")]
+    for each in everybody:
+        each.top.mkdir()
+        each.variables["SWOOSH_ENDPOINTS"] = ",".join(cluster.endpoints)
+    for name in ("admin", "operator"):
+        shutil.copy(cluster.directory / "keys" / f"{name}.pem", admin.top)
+    (registering,) = [each for each in blocks("councils.md", "sh") if "council_tasks" in each and "helper" in each]
+    admin.sh(f"set -e\n{registering}")
+    (starting,) = [each for each in blocks("councils.md", "sh") if "swoosh helper" in each]
+    helping, working = starting.replace("https://git.example", gitea.url).splitlines()
+    admin.starts(helping, GITEA_TOKEN=gitea.new_token("ada"))
+    for each, key in ((first, "agent-a.pem"), (second, "agent-b.pem")):
+        shutil.copy(admin.top / key, each.top / "agent-a.pem")
+        each.store_login(atlas.remote_of("grace"))
+        each.starts(working).wait_for_log_pattern("waits for a council")
+
+    atlas.open_issue("ada", "Another issue", labels=["swoosh"])
+    number = atlas.open_issue("ada", "Design Brief: a parser", "Parse dates, and describe that.", ["chorus-entrypoint"])
+    project = f"--project {atlas.path.replace('/', '.')}-{number}"
+
+    def waiting_plan():
+        listed = admin.tries(f"swoosh tasks {project} -o json")
+        return not listed.returncode and [
+            each for each in json.loads(listed.stdout)["tasks"] if each["state"] == "DONE"
+        ]
+
+    (goal,) = until("the plan", waiting_plan, *everybody)
+    assert atlas.pulls() == []
+    admin.sh(f"swoosh task approve {goal['id']} {project} --key operator.pem")
+
+    until("both pull requests", lambda: len(atlas.pulls()) == 2, *everybody)
+    assert [pull["head"]["label"] for pull in atlas.pulls()] == ["swoosh/tasks/parser", "swoosh/tasks/manual"]
+    assert "in the role `lead`" in (tmp_path / f"prompt-{goal['id']}").read_text()
+    assert "> Writes the manual." in (tmp_path / "prompt-manual").read_text()
+    until("both submissions", lambda: admin.sh(f"swoosh log {project}").count("CYCLE_SUBMITTED") == 2, *everybody)
+    assert "issue-1" not in admin.sh(f"swoosh tasks --all {project}")
