@@ -14,7 +14,7 @@ from cluster.cli.connection import CommandConnection, connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import forge_options
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.project_options import key_option
+from cluster.cli.project_options import KEY_FILE_META_KEY, key_option
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
@@ -80,6 +80,8 @@ def helper(
         raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
     if forge:
         guard_tokens()
+    key_file = click.get_current_context().meta[KEY_FILE_META_KEY]
+    CREDENTIALS.files.add(key_file.resolve())  # the sandbox hides it, so that no check can sign as the helper
     tokens = TokenFinder(forge_token_file, SystemClock())
     access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 

@@ -1,6 +1,6 @@
 # Three SWOOSH nodes on three machines of a Docker Swarm, behind HAProxy. Clients call the service `swoosh` on port 8080,
-# or any machine of the swarm on port 8800. docs/swarm.md has the steps. Docker's client accepts this file, but no engine
-# has run it.
+# or any machine of the swarm on port 8800. docs/swarm.md has the steps. It has run on one machine, but not on
+# several.
 #
 #   docker stack deploy --compose-file deploy/swarm/stack.yaml swoosh
 #

@@ -36,7 +36,9 @@ UNIT = DEPLOY / "systemd" / "swoosh@.service"
 CONTAINERFILES = sorted(DEPLOY.rglob("Containerfile"))
 SCHEMA = Path(__file__).parent / "compose-spec.json"
 EXPOSURE_MAX = 20
-"""The highest exposure, out of 100, that systemd-analyze may report for the unit."""
+"""The highest exposure, out of 100, that systemd-analyze may report for a unit."""
+HELPER_EXPOSURE_MAX = 30
+"""The same for the helper, whose sandbox needs namespaces and mounts."""
 
 HADOLINT = Path(sys.executable).parent / "hadolint"
 needs_hadolint = pytest.mark.skipif(not HADOLINT.exists(), reason="hadolint is not installed (it is in the test group)")
@@ -119,10 +121,29 @@ def test_systemd_accepts_each_unit_and_rates_services_as_secure(path: Path, tmp_
     checked = run("systemd-analyze", "verify", unit)
     assert (checked.returncode, checked.stderr) == (0, "")
     if path.suffix == ".service":
-        measured = run("systemd-analyze", "security", "--offline=true", f"--threshold={EXPOSURE_MAX}", unit)
+        highest = HELPER_EXPOSURE_MAX if "helper" in path.name else EXPOSURE_MAX
+        measured = run("systemd-analyze", "security", "--offline=true", f"--threshold={highest}", unit)
         assert measured.returncode == 0, measured.stdout
     unit.write_text(unit.read_text().replace("Description=", "Descripton="))
     assert "Descripton" in run("systemd-analyze", "verify", unit).stderr, "it would have been told"
+
+
+@pytest.mark.parametrize(
+    ("unit", "setting"),
+    [
+        ("swoosh@", "ProtectSystem=strict"),  # the archive, and a store on another disk
+        ("swoosh-helper", "DynamicUser="),  # scripts in workspaces, and ~/.ssh
+        *(
+            ("swoosh-helper", setting)  # the sandbox
+            for setting in (
+                *("RestrictNamespaces=yes", "RestrictSUIDSGID=", "SystemCallFilter=~@privileged", "ProcSubset="),
+                *("ProtectHostname=", "ProtectKernelLogs=", "ProtectKernelTunables="),
+            )
+        ),
+    ],
+)
+def test_no_unit_has_a_setting_that_forbids_what_the_manual_advises(unit: str, setting: str) -> None:
+    assert not any(line.startswith(setting) for line in UNIT.with_stem(unit).read_text().splitlines())
 
 
 def test_the_unit_does_not_restart_after_permanent_errors() -> None:

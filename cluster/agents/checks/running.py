@@ -135,6 +135,7 @@ def read_check_timeout(home: Home) -> float:
 
 
 def _replace_file(file: Path, text: str) -> None:
+    file.parent.mkdir(mode=0o700, exist_ok=True)  # a helper's new clone does not have the folder yet
     draft = file.with_suffix(".new")
     draft.write_text(text)
     draft.replace(file)
