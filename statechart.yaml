@@ -1405,6 +1405,15 @@ cluster:
       logged: [period_ms, archive]
       effect: set_cluster_retention
       why: An admin sets the retention period of all projects that have none of their own. The records of the cluster itself always stay.
+    TIME_GAPS_ACCEPTED:
+      region: settings
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      inputs: TimeGaps
+      unseen: true
+      effect: accept_time_gaps
+      why: An admin confirms that time has really passed while no leader ran. It then counts toward the age of records.
     MEMBER_REJOINED:
       region: members
       from: [OPEN]

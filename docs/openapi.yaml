@@ -2220,6 +2220,11 @@ components:
         adding: {type: array, items: {type: string}}
         removing: {type: array, items: {type: string}}
         waiting_for: {type: object, additionalProperties: {type: string}, description: Why each of these nodes holds up the seal}
+        differences:
+          type: object
+          description: The settings in which each new node that responds differs from the members; null until it has compared them
+          additionalProperties: {type: [array, "null"], items: {type: string}}
+        secrets: {type: array, items: {type: string}, description: The configuration keys that name secrets of the present members}
         ready:
           type: object
           description: The store and key of each next member that is ready. MEMBER_CHANGE_SEALED takes this as its input
@@ -2278,6 +2283,10 @@ components:
           additionalProperties: false
         checkpoint: {$ref: "#/components/schemas/Health/properties/checkpoint"}
         halted: {$ref: "#/components/schemas/Health/properties/halted"}
+        joining:
+          type: array
+          description: The nodes that a change of members is adding. They have the data, but no vote yet
+          items: {$ref: "#/components/schemas/Members/properties/members/items"}
         members:
           type: array
           items:
@@ -2314,6 +2323,7 @@ components:
                   cleaned: {type: integer, description: "The log index of the last erasure after which it has cleaned up"}
                   stage: {type: string, description: "What it is doing, for people"}
                   error: {type: [string, "null"], description: "Why the last attempt has failed; the node keeps trying"}
+                  needs_free_bytes: {type: [integer, "null"], description: "While it waits for disk space, how much must be free"}
                 additionalProperties: false
             additionalProperties: false
       additionalProperties: false
@@ -2987,6 +2997,15 @@ components:
           description: "Only on the leader. The backlog of each configured sink"
           additionalProperties: {$ref: "#/components/schemas/Backlog"}
         archive: {type: boolean, description: "Whether this node's configuration names an archive"}
+        started_ms: {type: integer, description: "When this process has started, in milliseconds since 1970"}
+        time_gaps:
+          type: array
+          description: The parts of the log's time that no leader has lived through, and no admin has accepted (docs/retention.md)
+          items:
+            type: object
+            required: [start_ms, end_ms]
+            properties: {start_ms: {type: integer}, end_ms: {type: integer}}
+            additionalProperties: false
         cluster_id: {type: string}
         version: {type: string}
         chart_hash: {type: string, description: "The hash of the active statechart"}

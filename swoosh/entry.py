@@ -101,9 +101,31 @@ class OutboxSkippedItem(NamedTuple):
     reason: str
 
 
+class TimeGap(NamedTuple):
+    """A part of the log's time that no running leader has lived through."""
+
+    start_ms: int
+    end_ms: int
+
+    @property
+    def length_ms(self) -> int:
+        """The length of the gap."""
+        return self.end_ms - self.start_ms
+
+
+class ObservedTimeItem(NamedTuple):
+    """Leaders have lived through the log's time up to ``until_ms``, except for these gaps (swoosh/observed_time.py).
+
+    Leaders write this note only from statechart 7 on, since earlier releases cannot decode it.
+    """
+
+    until_ms: int
+    gaps: tuple[TimeGap, ...]
+
+
 Item = ProposalItem | SignedBatchItem | FactItem
-Note = CheckpointItem | HashRequestItem | OutboxDeliveredItem | OutboxSkippedItem
-NOTE_TYPES = (CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem)
+Note = CheckpointItem | HashRequestItem | OutboxDeliveredItem | OutboxSkippedItem | ObservedTimeItem
+NOTE_TYPES = (CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem, ObservedTimeItem)
 
 
 def count_item_outcomes(item: Item | Note) -> int:
@@ -243,6 +265,8 @@ def _pack_item(item: Item | Note) -> list[Any]:
             return ["d", outbox, upto]
         case OutboxSkippedItem():
             return ["o", *item]
+        case ObservedTimeItem(until_ms, gaps):
+            return ["t", until_ms, gaps]
 
 
 def _unpack_item_or_note(packed: tuple[Any, ...]) -> Item | Note:
@@ -256,6 +280,9 @@ def _unpack_item_or_note(packed: tuple[Any, ...]) -> Item | Note:
     if tag == "d":
         outbox, upto = rest
         return OutboxDeliveredItem(outbox, tuple((project, seq) for project, seq in upto))
+    if tag == "t":
+        until_ms, gaps = rest
+        return ObservedTimeItem(until_ms, tuple(TimeGap(*gap) for gap in gaps))
     if tag == "o":
         return OutboxSkippedItem(*rest)
     return HashRequestItem(*rest) if tag == "m" else _unpack_item(packed)

@@ -87,6 +87,7 @@ HISTORY_KEPT = 64
 RETENTION_MS_MIN = 1_000  # the shortest period, with the override
 RETENTION_MS_USUAL_MIN = 24 * 3600 * 1000  # the shortest period without the override
 RETENTION_MS_MAX = 36_600 * 24 * 3600 * 1000  # a hundred years
+TIME_GAPS_MAX = 32  # gaps in the log's time that are kept apart
 REMOVED_RECORDS_MAX = 256  # records that one step removes
 REMOVED_TASKS_MAX = 100  # finished tasks that one step removes
 

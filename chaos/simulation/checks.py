@@ -137,7 +137,7 @@ class Checks(NodeObserver):
     def _first_applied(self, applied: Applied) -> None:
         """Check an index that no node had applied before."""
         self.transitions += len(applied.records)
-        now_us = EPOCH_US + self._context.loop.time() * 1_000_000
+        now_us = EPOCH_US + self._context.loop.time() * 1_000_000 + self._context.clock.wall_offset_us
         for record, data in applied.records:
             self._context.log.trace(data)
             if record.timestamp - now_us > AHEAD_MAX_US:

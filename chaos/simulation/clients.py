@@ -84,11 +84,18 @@ class Clients:
         with suppress(Unavailable, Rejected):  # nothing was proposed
             await act(self.client(step.to, _ROLES.get(step.do, "operator")), step.to, step.with_["project"])
 
-    async def command(self, name: str, transition: str, inputs: dict[str, Any]) -> Outcome:
-        """Propose a step on ``@cluster`` as an admin."""
-        return await self._told(
-            self.client(name, "admin"), name, CLUSTER, transition, inputs, self._key_for(name), None
-        )
+    async def command(
+        self,
+        name: str,
+        transition: str,
+        inputs: dict[str, Any],
+        project: str = CLUSTER,
+        role: str = "admin",
+        key: str | None = None,
+    ) -> Outcome:
+        """Propose a step, by default on ``@cluster``, as an admin, and under a new idempotency key."""
+        key = key or self._key_for(name)
+        return await self._told(self.client(name, role), name, project, transition, inputs, key, None)
 
     def client(self, name: str, role: str) -> Client:
         """The SDK's client of one caller in one role."""

@@ -52,6 +52,8 @@ class Context:
     """Each set of members so far, by the log index after which it came into force."""
     next_members: tuple[str, ...] = ()
     """Those that an operator is changing to, until the change has ended."""
+    jumps: list[tuple[int, int]] = field(default_factory=list)
+    """For each jump of all clocks, the time that they showed after it and its size, in milliseconds."""
     servers: dict[str, Server] = field(default_factory=dict)
     """The process of each node that runs now."""
     peer_context: PeerPortTlsContext = field(default_factory=lambda: PeerPortTlsContext(ssl.PROTOCOL_TLS_SERVER))
@@ -65,6 +67,10 @@ class Context:
     def members(self) -> tuple[str, ...]:
         """The newest set of members that any node has applied."""
         return self.configurations[max(self.configurations)]
+
+    def true_ms(self, shown_ms: int) -> int:
+        """The true time at which all clocks showed this one."""
+        return shown_ms - sum(size for after_ms, size in self.jumps if after_ms <= shown_ms)
 
     def members_at(self, index: int) -> tuple[str, ...]:
         """Those that had to commit this log entry."""

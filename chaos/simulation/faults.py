@@ -74,7 +74,7 @@ class Faults:
             host.mend()
             host.sync_seconds = lambda: 0.0
             host.busy_until = 0.0
-            host.set_wall_offset(0)
+            host.set_wall_offset(self._context.clock.wall_offset_us)
             if host.process is not None:
                 host.process.kill_in = None
                 host.process.thaw()
@@ -173,6 +173,16 @@ class Faults:
         if self._are_few(host, lambda other: abs(other.wall_offset_us) > CLOCK_OFF_US):
             host.set_wall_offset(step.with_["us"])
             self._later(step.seconds, lambda: host.set_wall_offset(0))
+
+    def _do_jump(self, _: str, step: Step) -> None:
+        """Set all clocks ahead for good, as a wrong time server does. With `boot`, all nodes are down meanwhile."""
+        if step.with_["boot"]:
+            self._do_crash_all("", step)
+        clock = self._context.clock
+        clock.wall_offset_us += step.with_["ms"] * 1000
+        self._context.jumps.append((clock.wall_us() // 1000, step.with_["ms"]))
+        for host in self._hosts.values():
+            host.set_wall_offset(clock.wall_offset_us)
 
     def _do_sync_fails(self, name: str, step: Step) -> None:
         host = self._hosts[name]

@@ -46,6 +46,7 @@ SNAPSHOT_SECONDS = 1.0
 KEY_SECONDS = 0.5
 """So often a node looks for a renewed key."""
 DRAIN_SECONDS = 4.0
+SMALL_DISK_FREE_BYTES = 100 << 20
 INSTALL_BYTES_PER_SECOND = 500_000
 """Slow enough that faults can strike during an install."""
 
@@ -73,6 +74,8 @@ class NodeHost(Host["NodeProcess"]):
         self.slept = 0.0
         """For how long it has been asleep in all. The consensus library reads one monotonic clock for all nodes."""
         self.nearly_full = False
+        self.has_small_disk = False
+        """Only a part of the reserve is free, and that does not end with the other faults."""
         self.busy_until = 0.0
         """Until then no core is idle, so no check of a snapshot ends."""
         self.disk_failed = False
@@ -141,6 +144,12 @@ class NodeHost(Host["NodeProcess"]):
         )
 
     # --- faults of the disk -------------------------------------------------------------------------------------------
+
+    def free_bytes(self) -> int:
+        """How much may still be written to the disk."""
+        if self.nearly_full:
+            return 0
+        return SMALL_DISK_FREE_BYTES if self.has_small_disk else 1 << 40
 
     def mend(self) -> None:
         """There is space again, and syncs succeed."""
@@ -215,7 +224,7 @@ class NodeProcess(Process):
             transport=self.transport,
             peers=PeerHttp(context, self.name, self.clock),
             send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,
-            free_bytes=lambda: 0 if host.nearly_full else 1 << 40,
+            free_bytes=host.free_bytes,
             check_snapshot=self._check_snapshot,
             archive=lambda _path, _node: host.systems.archive,
         )

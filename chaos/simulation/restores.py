@@ -11,19 +11,24 @@ from collections.abc import Iterator, Mapping
 from chaos.simulation.context import Context
 from chaos.simulation.node import NodeHost
 from cluster.integrity import restore, stored
+from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
+from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
-from swoosh import snapshot
+from swoosh import observed_time, retention, snapshot
 from swoosh.client import Key
 from swoosh.errors import CorruptDataError
 from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.hashing import digest_bytes
 from swoosh.machine import Applied
 from swoosh.principal import NODE_ROLES
+from swoosh.proposal import CLUSTER
+from swoosh.settings import DAY_MS
 from swoosh.snapshot import SnapshotManifest
+from swoosh.state import ProjectRegions
 
 NODES = ("r0", "r1", "r2")
 
@@ -50,8 +55,26 @@ def faults(
             yield f"it is refused: {refusal}"
         return
     yield from _missing(Store(held), [applied[index] for index in sorted(applied) if index <= upto])
+    if upto in applied:
+        yield from _removed_early(context, held, applied[upto].position.stamp_us // 1000)
     if held.get(Family.META, layout.RAFT) is not None or next(held.iterate(Family.LOG), None) is not None:
         yield "votes or log entries of the earlier node are still there"
+
+
+def _removed_early(context: Context, held: KeyValue, last_ms: int) -> Iterator[str]:
+    """Projects whose newer records would leave at once if the new cluster started with a clock that is far ahead."""
+    store = Store(held)
+    machine = stored.open_for_check(held, context.chart).create_machine()
+    observer, wrong_ms = TimeObserver(machine, store, ManualClock(0)), store.position().stamp_us // 1000 + 40 * DAY_MS
+    for project in machine.project_ids():
+        regions = ProjectRegions(retention=store.retention(project))
+        period_ms = (
+            0 if project == CLUSTER else retention.get_retention_policy(machine.registry.cluster, regions).period_ms
+        )
+        if period_ms and not retention.get_last_erasure(regions):
+            expiry = observed_time.find_expiry(observer.measure(wrong_ms, project), period_ms)
+            if expiry.before_ms > last_ms - period_ms + period_ms // 10:
+                yield f"records of {project} up to {expiry.before_ms} would leave; the state is of {last_ms}"
 
 
 def _left(host: NodeHost) -> MemoryKeyValue:

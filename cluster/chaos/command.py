@@ -24,6 +24,7 @@ from cluster.agents.local.throwaway import remove_abandoned_folders
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands
 from cluster.chaos.faults import ProgressPrinter, RunAborted
+from cluster.chaos.interference import check_before_run
 from cluster.chaos.leftovers import (
     LeftoversFile,
     find_recorded_cluster_id,
@@ -126,6 +127,7 @@ def chaos(
         with redirect_stdout(sys.stderr):
             if target:
                 cluster = asyncio.run(_connect_to_cluster(target, remote.SETTLE_SECONDS if has_repaired else 0))
+                asyncio.run(check_before_run(cluster, experiment.plan))
                 _confirm_faults(cluster, experiment, scripts, yes)
                 result = asyncio.run(_run_on_own_cluster(experiment, target, cluster, scripts))
             else:

@@ -26,9 +26,9 @@ from cluster.runtime.children import ChildProcess, StopMethod
 from cluster.runtime.together import cancel_and_wait
 from swoosh import text
 
-_NODE_DOWN_FAULTS = frozenset({FaultKind.KILL, FaultKind.STOP, FaultKind.PAUSE, FaultKind.POWER_CUT})
+_PROCESS_ENDING_FAULTS = frozenset({FaultKind.KILL, FaultKind.STOP, FaultKind.POWER_CUT})
 _PARTITION_FAULTS = frozenset({FaultKind.ISOLATE, FaultKind.MUTE, FaultKind.DEAFEN})
-COMMAND_FAULTS = _NODE_DOWN_FAULTS | _PARTITION_FAULTS
+COMMAND_FAULTS = _PROCESS_ENDING_FAULTS | _PARTITION_FAULTS | {FaultKind.PAUSE}
 """These faults affect single nodes, and their effect is visible from outside."""
 NODE_RECOVERY_TIMEOUT_SECONDS = 5 * READY_TIMEOUT_SECONDS
 """A node may take this long to come back. Its machine may have to boot, and a large store is verified first."""
@@ -79,6 +79,7 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
 
     async def _fault(self, step: FaultStep, fault: InjectedFault) -> AsyncIterator[None]:
         commands, fault.effective = self._commands[step.do], False
+        started = await self._read_start_times(fault.nodes)
         watching = asyncio.ensure_future(self._watch_for_effect(fault))
         failures: list[str] = []
         try:
@@ -96,6 +97,25 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         if failures:
             raise RunAborted(f"{failures[0]}\nIts undo has succeeded. Correct `cause` under [{step.do}], and run again")
         await self.cluster.wait_until_up(*fault.nodes)
+        self._check_own_effect(fault, started, await self._read_start_times(fault.nodes))
+
+    async def _read_start_times(self, nodes: Sequence[str]) -> dict[str, int]:
+        """Return when the process of each node has started. Older releases do not report that."""
+        reports = {node: await self.cluster.fetch_status_report(node) for node in nodes}
+        return {node: report["started_ms"] for node, report in reports.items() if "started_ms" in report}
+
+    def _check_own_effect(self, fault: InjectedFault, before: Mapping[str, int], after: Mapping[str, int]) -> None:
+        """Mark a fault as ineffective if something else explains what was seen.
+
+        A node that restarts is silent and misses its peers for a while, also if it was never paused or cut off. And one
+        that is silent need not have ended.
+        """
+        for node in sorted(before.keys() & after.keys()):
+            has_restarted = before[node] != after[node]
+            if fault.effective and has_restarted != (fault.do in _PROCESS_ENDING_FAULTS):
+                fault.effective = False
+                what = "was restarted" if has_restarted else "has kept its process"
+                self.teller.warn(f"{node} {what}, so [{fault.do}] has shown no effect of its own; correct its commands")
 
     def _build_command(self, node: str, script: str, seconds: float) -> NodeShellCommand:
         hosts = {name: str(urlsplit(url).hostname) for name, url in self.cluster.nodes.items()}

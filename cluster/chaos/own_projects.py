@@ -11,13 +11,14 @@ from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import Attempt
 from cluster.chaos.checker.recording import HistoryJournal, fetch_node_records
 from cluster.chaos.faults import FaultInjector, N, RunAborted
+from cluster.chaos.interference import check_after_run
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
 from cluster.chaos.result import ChaosResult, judge_run, list_accepted_attempts
 from cluster.chaos.run import observe_run, run_callers
 from cluster.chaos.traffic import TrafficGenerator, list_project_names
 from cluster.runtime.together import run_until_first_ends
-from swoosh.client import Key
+from swoosh.client import ClientError, Key
 from swoosh.client.transport import RequestNotSent, ResponseLost
 
 WARM_UP_SECONDS, CATCH_UP_SECONDS = 20.0, 30.0
@@ -98,8 +99,9 @@ async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[
                 raise ValueError("no node answers")
             first, *others = dumps.values()
             if all(each == first for each in others) or time.monotonic() > deadline:
+                await check_after_run(cluster, projects)
                 return dumps
-        except (ResponseLost, RequestNotSent, ValueError) as error:
+        except (ResponseLost, RequestNotSent, ClientError, ValueError) as error:
             if time.monotonic() > deadline:
                 raise RunAborted(
                     f"the nodes' records cannot be read, so the history was not checked: {error}"

@@ -62,6 +62,11 @@ def derive_peer_address(http: Address) -> Address:
     return http[0], http[1] + PEER_PORT_OFFSET
 
 
+def derive_http_address(peer: Address) -> Address:
+    """Return the address at which a node serves callers, given the one at which the other nodes reach it."""
+    return peer[0], peer[1] - PEER_PORT_OFFSET
+
+
 class ClusterDirectory:
     """Manages the files of all nodes on the operator's machine.
 
@@ -113,7 +118,7 @@ class ClusterDirectory:
         """
         for node in nodes:
             if node not in self.urls and self.has_node(node) and (peer := self._read_listed_members(node).get(node)):
-                yield self.build_node_url((peer[0], peer[1] - PEER_PORT_OFFSET))
+                yield self.build_node_url(derive_http_address(peer))
 
     def get_peer_addresses(self, node: str, members: MembersRegion) -> dict[str, Address]:
         """Return the members' peer addresses, preferring those in one node's configuration."""
@@ -122,11 +127,11 @@ class ClusterDirectory:
         return {name: known[name] for name in members.nodes if name in known}
 
     def list_shared_secrets(self, node: str) -> list[str]:
-        """List the configuration keys of a node that name a sealed file, except those for the node's own keys."""
-        return [key for key, path in self._iter_configured_paths(node) if _is_sealed(path)]
+        """List the configuration keys of a node that name a secret, except those for the node's own keys."""
+        return [key for key, path in self._iter_configured_paths(node) if _is_sealed(path) or key == "http.tls_key"]
 
     def list_external_secrets(self, node: str) -> list[str]:
-        """List the shared secrets whose file is not in the node's directory here, so that a new node does not get
+        """List the sealed secrets whose file is not in the node's directory here, so that a new node does not get
         it.
         """
         return [
@@ -183,7 +188,7 @@ class ClusterDirectory:
         rows = {each["id"]: each for each in self._summary["nodes"] if each["id"] in members.nodes}
         for name, each in members.nodes.items():
             if name not in rows and each.host and each.port:
-                http = (each.host, each.port - PEER_PORT_OFFSET)
+                http = derive_http_address((each.host, each.port))
                 [row] = build_cluster_summary(self.cluster_id, {name: (http, derive_peer_address(http))})["nodes"]
                 rows[name] = row | {"http": self.build_node_url(http)}
         self._summary["nodes"] = [rows[name] for name in sorted(rows)]

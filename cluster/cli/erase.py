@@ -46,7 +46,7 @@ An erasure does not reach:
   - the archive of removed records; delete the folder {project} in it
   - git repositories, issues and pull requests
   - record sinks, trace collectors and other systems that received the data
-  - the output of the nodes' processes, and the disks of former members
+  - the output of the nodes' processes, and the disks of former members and of cancelled new nodes
   - transcripts and workspaces on the machines of agents
 If a secret has leaked, you must still change it.
 """
@@ -178,8 +178,10 @@ async def _follow_erasure_progress(
     clock, shown, heard_at = SystemClock(), dict[str, NodeErasureProgress](), dict[str, float]()
     began = clock.monotonic()
     while True:
-        members, now, is_over = (await client.get("/members"))["members"], clock.monotonic(), True
-        nodes = {member["id"]: parse_erasure_progress(member, index) for member in members}
+        listed, now, is_over = await client.get("/members"), clock.monotonic(), True
+        nodes = {
+            row["id"]: parse_erasure_progress(row, index) for row in (*listed["members"], *listed.get("joining", ()))
+        }
         for node, progress in nodes.items():
             if progress.standing is not ErasureStatus.AWAY:
                 heard_at[node] = now
@@ -207,6 +209,8 @@ def parse_erasure_progress(member: dict[str, Any], index: int) -> NodeErasurePro
         return NodeErasureProgress(ErasureStatus.AWAY, "cannot be reached; it cleans up by itself when it returns")
     if cleanup["cleaned"] >= index:
         return _PROGRESS_DONE
+    if cleanup.get("needs_free_bytes"):
+        return NodeErasureProgress(ErasureStatus.FAILING, cleanup["error"])
     if cleanup["error"]:
         return NodeErasureProgress(ErasureStatus.FAILING, f"has failed, and keeps trying: {cleanup['error']}")
     return NodeErasureProgress(

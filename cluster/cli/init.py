@@ -220,6 +220,7 @@ def init(
     print_result(output, cluster, ("NODE", "HTTP", "PEER"), rows)
     if "origin" in cluster:
         print_message(f"Restored the state of {cluster['origin']['cluster_id']}: {cluster['origin']['known']}.")
+        _explain_older_chart(directory)
     print_message(f"Made {cluster['cluster_id']} in {directory}. Start each node:")
     for each in cluster["nodes"]:
         print_message(f"  swoosh serve --config {quote(str(directory / each['config']))}")
@@ -233,6 +234,19 @@ def init(
         print_message(
             f"WARNING: another program uses {', '.join(taken)}, so nodes with these addresses cannot start. Stop it, "
             f"or remove {directory} and choose other ports with {'--at' if at else '--base-port'}."
+        )
+
+
+def _explain_older_chart(directory: Path) -> None:
+    """Tell the operator if the restored state has an older statechart than this release, which stays active."""
+    newest, genesis = (
+        config.packaged_chart(),
+        genesis_document.decode_genesis((directory / "genesis.json").read_bytes()),
+    )
+    if genesis.chart_hash != newest.hash and (active := newest.find_by_hash(genesis.chart_hash)):
+        print_message(
+            f"It runs the older statechart {active.version}, without the features of statechart {newest.version}. Once "
+            f"the nodes run: swoosh upgrade activate --key {quote(str(directory / 'keys' / 'admin.pem'))}"
         )
 
 

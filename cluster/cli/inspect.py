@@ -153,14 +153,26 @@ class ClusterSurvey:
         """
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
+        if self._has_older_chart():
+            yield (
+                "The cluster runs an older statechart than its nodes have, so newer features are off. "
+                "Once you will not go back to an older release, run `swoosh upgrade activate`."
+            )
         for readers, warning in _OPEN_READ_WARNINGS:
             if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
+
+    def _has_older_chart(self) -> bool:
+        """Whether every node has answered, and has a newer statechart than the active one, as after a restore."""
+        newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
+        return bool(newest) and all(newest) and not self.silent
 
     def describe_member_changes(self) -> Iterator[str]:
         """Describe a membership change in progress, and any former members that are still among the endpoints."""
         if change := next(filter(None, (report.get("member_change") for report in self.reports.values())), None):
             waiting = "".join(f"; {node} {reason}" for node, reason in change["waiting_for"].items())
+            for node, settings in change.get("differences", {}).items():
+                waiting += f"; {node} differs in {', '.join(settings)}" if settings else ""
             yield (
                 f"The members are changing to {', '.join(change['members'])}{waiting}. "
                 "If `swoosh member change` was interrupted, run it again."

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import re
 import sys
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -19,7 +19,8 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.cluster_directory import ClusterDirectory, derive_peer_address
+from cluster.cli.caller_access import find_access_problems
+from cluster.cli.cluster_directory import ClusterDirectory, derive_http_address, derive_peer_address
 from cluster.cli.connection import CommandConnection, connection_options, is_option_given
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
 from cluster.cli.init import MAX_PORT
@@ -41,6 +42,8 @@ from swoosh.state import MemberChange, MembersRegion
 
 LOOK_SECONDS, REPORT_SECONDS = 0.25, 5.0
 RERUN_ADVICE = "run the same command again"
+ACCESS, SETTINGS = "access", "settings"
+"""Names for --allow-difference: callers cannot use a new node, and its settings cannot be compared."""
 
 RequestedMembers = Mapping[str, Address | None]
 """Maps each of the next members to the address that the user gave for it, if any."""
@@ -59,6 +62,13 @@ RequestedMembers = Mapping[str, Address | None]
     show_default=True,
     help="Seconds to wait for the next members. After that the command exits with 75, and can be run again.",
 )
+@click.option(
+    "--allow-difference",
+    "allowed",
+    multiple=True,
+    metavar="NAME",
+    help="Go on although a new node differs from the members in NAME, as the command has reported. Repeatable.",
+)
 @key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
 @yes_option
 @connection_options
@@ -68,6 +78,7 @@ def change(
     members: tuple[str, ...],
     cancel: bool,
     wait: float,
+    allowed: tuple[str, ...],
     key: Key | None,
     yes: bool,
 ) -> None:
@@ -78,7 +89,8 @@ def change(
     on PORT + 100.
 
     The command makes the new nodes' directories, waits until you have started them and they have caught up, and then
-    switches over. If it is interrupted, run it again.
+    switches over. It stops before that if a new node has other settings than the members, or if callers cannot reach
+    or trust it. If it is interrupted, run it again.
     """
     if cancel == bool(members):
         raise click.UsageError("name the next members, or give --cancel")
@@ -90,8 +102,8 @@ def change(
             endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_option_given("endpoints") else ()), *urls]))
             admin = key if key and is_option_given("key") else _load_admin_key(directory)
             token = connection.token or create_read_token(admin, files.cluster_id)
+            guide = MemberChangeGuide(files, wanted, wait, frozenset(allowed), (*connection.endpoints, *urls))
             connection = replace(connection, endpoints=endpoints, token=token, own_nodes=None)
-            guide = MemberChangeGuide(files, wanted, wait)
             before = connection.run_with_client(guide.check_and_fetch_members)
             added = [files.build_node_url(http) for http in wanted.values() if http]
             connection = replace(connection, endpoints=tuple(dict.fromkeys([*endpoints, *added])))
@@ -142,11 +154,19 @@ async def _propose_or_exit(client: Client, transition: str, inputs: dict[str, An
 
 @dataclass(frozen=True, slots=True)
 class MemberChangeGuide:
-    """Carries out one run of ``swoosh member change``. ``wait`` is in seconds."""
+    """Carries out one run of ``swoosh member change``.
+
+    ``wait`` is in seconds, and ``allowed`` has the names from --allow-difference. ``endpoints`` are the addresses at
+    which the operator knows the cluster. ``reported_secrets`` collects the secrets that the running members have, since
+    the copies of their configurations here may be outdated.
+    """
 
     files: ClusterDirectory
     wanted: RequestedMembers
     wait: float
+    allowed: frozenset[str]
+    endpoints: tuple[str, ...]
+    reported_secrets: set[str] = field(default_factory=set)
 
     async def check_and_fetch_members(self, client: Client) -> MembersRegion:
         """Return the current members, after checking that this is the right cluster and that it can change them."""
@@ -180,7 +200,7 @@ class MemberChangeGuide:
         print_message("The change is cancelled.")
         if members.change.adding:
             print_message(f"Stop and delete {', '.join(members.change.adding)}. These names cannot be used again.")
-            self._print_secrets_to_rotate(members)
+            self._print_secrets_to_rotate(members.change.adding)
         return members
 
     async def complete_change(self, client: Client) -> MembersRegion:
@@ -281,7 +301,7 @@ class MemberChangeGuide:
                         return members
                     pending = members.change
                     pending, obstacles = (
-                        (pending, []) if pending.sealed_at else await self._try_seal_change(client, pending)
+                        (pending, []) if pending.sealed_at else await self._try_seal_change(client, members, pending)
                     )
                 except Unavailable as error:
                     obstacles = [str(error)]
@@ -297,13 +317,28 @@ class MemberChangeGuide:
             print_message(f"Interrupted: {self._format_resume_advice(pending)}")
             raise
 
-    async def _try_seal_change(self, client: Client, pending: MemberChange) -> tuple[MemberChange, list[str]]:
+    async def _try_seal_change(
+        self, client: Client, members: MembersRegion, pending: MemberChange
+    ) -> tuple[MemberChange, list[str]]:
         """Try to seal the change. Return its new state, and the obstacles that remain."""
-        progress = (await client.health()).get("member_change")
+        health = await client.health()
+        progress = health.get("member_change")
         if progress is None:
             return pending, ["the node that answered does not know of the change"]
         if progress["waiting_for"]:
             return pending, [f"{node} {reason}" for node, reason in progress["waiting_for"].items()]
+        self.reported_secrets.update(progress.get("secrets", ()))
+        differences = progress.get("differences", dict.fromkeys(pending.adding))
+        if SETTINGS not in self.allowed and (
+            unknown := [node for node in pending.adding if differences.get(node) is None]
+        ):
+            advice = f"if a node runs an older release, upgrade it or add --allow-difference {SETTINGS}"
+            return pending, [
+                f"{node} has not compared its settings with the members' yet; {advice}" for node in unknown
+            ]
+        await self._stop_at_differences(
+            members, pending, differences, has_tls=bool(health.get("caller_certificate_until"))
+        )
         inputs = {"begun_at": pending.begun_at, "ready": progress["ready"]}
         outcome = await client.propose(SEALED, project=CLUSTER, inputs=inputs)
         if isinstance(outcome, Accepted):
@@ -315,6 +350,33 @@ class MemberChangeGuide:
             exit_with_error(f"{'; '.join(outcome.reasons)}. Name an admin's key with --key")
         return pending, list(outcome.reasons)
 
+    async def _stop_at_differences(
+        self, members: MembersRegion, pending: MemberChange, settings: Mapping[str, list[str] | None], *, has_tls: bool
+    ) -> None:
+        """End the command if a new node would not serve the callers of the present members, unless that is allowed."""
+        found = [
+            (name, f"{node} differs from the present members in {name}. Correct its swoosh.toml, and restart it.")
+            for node, names in settings.items()
+            for name in names or ()
+            if name not in self.allowed
+        ]
+        if pending.adding and ACCESS not in self.allowed:
+            present = [url for node, url in self.files.urls.items() if node in members.nodes]
+            new = {
+                node: self.files.build_node_url(derive_http_address((each.host, each.port)))
+                for node, each in pending.adding.items()
+            }
+            problems = await find_access_problems(self.files.cluster_id, present, new, self.endpoints, has_tls=has_tls)
+            found += [(ACCESS, f"Callers on this machine cannot use {node}: {why}") for node, why in problems.items()]
+        for _, message in found:
+            print_message(message)
+        if found:
+            options = " ".join(f"--allow-difference {name}" for name in dict(found))
+            exit_with_error(
+                f"the change is not sealed, and the present members keep serving. Correct this, and {RERUN_ADVICE}. "
+                f"If it is intended, add {options}. To go back, run `{self._cancel_command}`"
+            )
+
     def _conclude_change(self, members: MembersRegion) -> None:
         print_message(f"The members are {', '.join(sorted(members.nodes))}.")
         if not members.seals:
@@ -322,15 +384,19 @@ class MemberChangeGuide:
         if removed := [name for name, index in (members.retired or {}).items() if index == members.seals[-1]]:
             print_message(f"Removed, with their keys revoked: {', '.join(sorted(removed))}.")
             print_message("Take them out of your load balancer, stop them, and delete their directories.")
-            self._print_secrets_to_rotate(members)
+            self._print_secrets_to_rotate([*removed, self._choose_template_member(members)])
         self.files.record_members(members)
         print_message(
             f"[members] is up to date in each swoosh.toml in {self.files.path}. Copy that table to nodes on other "
             "machines, which need it if they ever lose their store. No restart is needed."
         )
 
-    def _print_secrets_to_rotate(self, members: MembersRegion) -> None:
-        if secrets := self.files.list_shared_secrets(self._choose_template_member(members)):
+    def _print_secrets_to_rotate(self, nodes: Iterable[str]) -> None:
+        """Name the secrets in the configurations of these nodes, and those that the members have reported."""
+        configured = {
+            key for node in nodes if self.files.has_node(node) for key in self.files.list_shared_secrets(node)
+        }
+        if secrets := sorted(configured | self.reported_secrets):
             print_message(f"They knew these shared secrets, which you should change: {', '.join(secrets)}.")
         else:
             print_message(

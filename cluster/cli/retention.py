@@ -17,7 +17,8 @@ from cluster.cli.propose import StepToSign, signing_command
 from cluster.cli.queries import fetch_active_chart, fetch_state_or_exit
 from swoosh import limits
 from swoosh.client import Client
-from swoosh.hlc import format_timestamp
+from swoosh.hlc import duration_text, format_timestamp
+from swoosh.observed_time import ACCEPTED
 from swoosh.proposal import CLUSTER
 from swoosh.retention import KEEP_EVERYTHING
 from swoosh.state import RetentionPolicy, RetentionRegion, SettingsRegion
@@ -62,7 +63,7 @@ def retention() -> None:
 @click.option("--project", help="Also show this project's period, and what has been removed from it.")
 @connection_options
 def show(connection: CommandConnection, project: str | None) -> None:
-    """Show the retention period. If removal is held up, `swoosh status` says why."""
+    """Show the retention period, and the gaps in the log's time. If removal is held up, `swoosh status` says why."""
     policy = connection.run_with_client(_fetch_cluster_retention)
     own = (
         connection.run_with_client(lambda client: _fetch_project_retention(client, project))
@@ -77,7 +78,52 @@ def show(connection: CommandConnection, project: str | None) -> None:
         if own.removed
         else ""
     )
-    connection.show({"cluster": policy, "project": own if project else None}, ("OF", "KEPT"), rows, last)
+    gaps = _read_gaps(connection)
+    document = {"cluster": policy, "project": own if project else None, "time_gaps": gaps}
+    connection.show(document, ("OF", "KEPT"), rows, "\n".join(filter(None, (last, *map(_describe_gap, gaps)))))
+
+
+@signing_command(retention, "An admin's key", epilog="Example: swoosh retention accept --key admin.pem")
+@click.argument("starts", nargs=-1, metavar="[START]...")
+@yes_option
+def accept(connection: CommandConnection, starts: tuple[str, ...], yes: bool) -> StepToSign:
+    """Confirm that time has really passed while no leader ran.
+
+    After an outage, a restore or a jump of the clocks, the log's time has a gap. A long gap does not count toward the
+    age of records until you accept it. Do not accept one that a wrong clock has caused: records would leave early.
+
+    START is the time at which a gap begins, as `swoosh retention show` prints it. Without it, all gaps are meant, and
+    you must confirm them.
+    """
+    known = {format_timestamp(gap["start_ms"]): gap for gap in _read_gaps(connection)}
+    if not known:
+        exit_with_error("the log's time has no gap, so there is nothing to accept")
+    if unknown := [start for start in starts if start not in known]:
+        exit_with_error(
+            f"no gap begins at {unknown[0]}, and nothing was accepted; the gaps begin at {', '.join(known)}"
+        )
+    if yes and not starts:
+        exit_with_error(f"--yes needs the gaps that you have checked: swoosh retention accept --yes {' '.join(known)}")
+    gaps = [gap for start, gap in known.items() if start in starts or not starts]
+    for gap in gaps:
+        print_message(_describe_gap(gap))
+    print_message(
+        "Once this time counts, the records that are older than their period are removed. That cannot be undone."
+    )
+    if not yes:
+        click.confirm("Has this time really passed?", abort=True, err=True)
+    return StepToSign(ACCEPTED, {"gaps": gaps})
+
+
+def _read_gaps(connection: CommandConnection) -> list[dict[str, int]]:
+    gaps: list[dict[str, int]] = connection.run_with_client(lambda client: client.health()).get("time_gaps", [])
+    return gaps
+
+
+def _describe_gap(gap: dict[str, int]) -> str:
+    start_ms, end_ms = gap["start_ms"], gap["end_ms"]
+    span = f"from {format_timestamp(start_ms)} to {format_timestamp(end_ms)}"
+    return f"No leader has lived through the time {span} ({duration_text(end_ms - start_ms)})."
 
 
 @signing_command(retention, "An admin's key", epilog="Example: swoosh retention set 90d --key admin.pem")

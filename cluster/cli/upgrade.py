@@ -108,11 +108,12 @@ def _find_upgrade_obstacles(found: ClusterSurvey, chart: Chart) -> Iterator[str]
     if found.verdict is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
     members = {peer["id"] for said in found.reports.values() for peer in said["consensus"]["peers"]}
-    silent = sorted(members - found.reports.keys())
+    joining = {name for said in found.reports.values() for name in (said.get("member_change") or {}).get("adding", ())}
+    silent = sorted((members | joining) - found.reports.keys())
     if silent or not found.reports:
         yield f"{', '.join(silent) or 'every node'} did not answer; name the address of each node with --endpoint"
     for name, said in sorted(found.reports.items()):
-        if said["missing"]:
+        if said["missing"] and name not in joining:
             yield f"{name} is not ready: {'; '.join(said['missing'])}"
         ahead_ms = said["consensus"].get("log_ahead_ms", 0)
         if ahead_ms * 1000 > log_time.TOLERATED_LEAD_US:  # charts record an accepted clock in different places

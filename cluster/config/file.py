@@ -149,7 +149,7 @@ class DiskSection(ConfigSection, frozen=True):
     """When the disk counts as full."""
 
     free_min_mib: NonNegativeInt = 256
-    """Free space in MiB below which the node refuses proposals; 0 switches this off."""
+    """Free space in MiB below which the node refuses proposals other than repairs; 0 switches this off."""
 
 
 class PolicySection(ConfigSection, frozen=True):

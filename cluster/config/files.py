@@ -20,6 +20,8 @@ class ReferencedFiles(NamedTuple):
     vault: Vault
     used: set[Path]
     """Holds the paths of the files that have been read."""
+    secret_keys: set[str]
+    """Holds the keys whose sealed files have been opened."""
 
     def resolve_path(self, name: str) -> Path | None:
         """Return the path of the named file, or None if the name is empty."""
@@ -27,6 +29,8 @@ class ReferencedFiles(NamedTuple):
 
     def read_secret(self, key: str, name: str) -> SecretString:
         """Decrypt the sealed file that ``key`` refers to. Return an empty secret if the name is empty."""
+        if name:
+            self.secret_keys.add(key)
         try:
             return self.vault.decrypt_text_file(self.resolve_and_mark_used(name)) if name else SecretString()
         except SecretError as error:

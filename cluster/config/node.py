@@ -64,6 +64,7 @@ class NodeConfig:
         caller_tls: Names the certificate file and key file for clients. It is None without TLS.
         vault: Decrypts every sealed file.
         used: Lists the referenced files whose content this configuration includes.
+        secret_keys: Lists the keys that name a secret which other nodes may have too.
         keep: Limits how much log is kept before the newest snapshot, for peers that are a little behind.
         history: Limits how many proposals are kept after that.
         systems: Holds the tables of outside systems, with their files loaded.
@@ -85,6 +86,7 @@ class NodeConfig:
     caller_tls: tuple[Path, Path] | None
     vault: Vault
     used: Set[Path]
+    secret_keys: Set[str]
     timing: Timing
     trusted_proxies: tuple[IpNetwork, ...]
     keep: LogLimits
@@ -200,7 +202,12 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
     tables = ((name, getattr(file, name)) for name in file.__struct_fields__)
     systems = {name: table for name, table in tables if isinstance(table, SystemSettings)}
     is_handed_over = bool(credentials) and identity.parent == Path(credentials)
-    files = ReferencedFiles(folder, Vault(identity, is_handed_over), used=set())
+    files = ReferencedFiles(
+        folder,
+        Vault(identity, is_handed_over),
+        used=set(),
+        secret_keys={"http.tls_key"} if file.http.tls_key else set(),
+    )
     read_tokens = _load_read_tokens(files, file.http.read_tokens)
     if read_tokens == UNMATCHABLE_READ_TOKENS:
         notices += (f"{_format_no_token_message(file)}, so this node refuses the reads that need one",)
@@ -221,6 +228,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
             caller_tls=(folder / file.http.tls_certificate, folder / file.http.tls_key) if file.http.tls_key else None,
             vault=files.vault,
             used=files.used,
+            secret_keys=files.secret_keys,
             timing=Timing(
                 heartbeat=file.raft.heartbeat_ms / 1000,
                 election_min=file.raft.election_min_ms / 1000,

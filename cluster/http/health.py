@@ -69,6 +69,7 @@ async def get_health(request: web.Request) -> web.Response:
             "reason": node.health.reason,
             "missing": node.health.unready_reasons,
             "node": node.config.node_id,
+            "started_ms": node.started_ms,
             "consensus": {
                 "role": raft.role.name.lower(),
                 "leader": raft.leader,
@@ -102,6 +103,7 @@ async def get_health(request: web.Request) -> web.Response:
             "providers": get_provider_problems(node) if is_leader(node) else None,
             "outboxes": collect_outbox_gauges(node),
             "archive": bool(node.config.file.archive.path),
+            "time_gaps": node.time_observer.build_status(),
             "cluster_id": node.machine.cluster_id,
             "version": VERSION,
             "chart_hash": node.chart.hash,

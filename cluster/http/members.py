@@ -157,7 +157,9 @@ class MemberReports:
             logged = dict(self.faults)
 
     async def _ask_all_for_reports(self) -> dict[str, MemberReport]:
-        peers = [peer.id for peer in self._node.raft.peers()]
+        peers = sorted(
+            {*(peer.id for peer in self._node.raft.peers()), *list_joining(self._node)} - {self._node.config.node_id}
+        )
         answers = dict(
             zip(
                 peers,
@@ -189,6 +191,12 @@ class MemberReports:
             return [], "runs an older version without reports"
         except UnreachableError as error:
             return [], f"cannot be reached: {error}"
+
+
+def list_joining(node: Node) -> list[str]:
+    """List the nodes that a change of members is adding. They have no vote yet, but they do have the data."""
+    members = node.machine.registry.cluster.members
+    return sorted(members.change.adding.keys() - members.nodes.keys()) if members.change else []
 
 
 def _describe_differing_settings(node: Node) -> Iterator[str]:
@@ -234,9 +242,9 @@ async def encode_members_event(app: web.Application) -> bytes:
 async def build_members_body(app: web.Application) -> dict[str, Any]:
     """Build the body of `GET /members`."""
     node, member_reports = app[NODE_APP_KEY], app[MEMBER_REPORTS]
-    reports = await member_reports.fetch_reports()
+    reports, joining = await member_reports.fetch_reports(), list_joining(node)
     quorum = health.compute_quorum_status(node)
-    status = health.compute_health_status(node, quorum)
+    status, found = health.compute_health_status(node, quorum), build_member_rows(node, reports, member_reports.faults)
     return {
         "status": status,
         "summary": format_cluster_summary(node, status, quorum.faults_left),
@@ -255,7 +263,8 @@ async def build_members_body(app: web.Application) -> dict[str, Any]:
         **node.checkpoints.build_status(),
         "member_change": node.member_change.build_status(),
         "removed": node.greetings.is_removed,
-        "members": build_member_rows(node, reports, member_reports.faults),
+        "members": [row for row in found if row["id"] not in joining],
+        "joining": [row for row in found if row["id"] in joining],
     }
 
 
@@ -285,6 +294,8 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
     )
     if status == "healthy" and (settings := node.peer_checks.differing_settings()):
         return f"The nodes differ in {', '.join(settings)}; {node.raft.leader} leads, {spare}"
+    if status == "healthy" and (joining := list_joining(node)):
+        return f"{node.raft.leader} leads, the members are connected, {spare}; joining: {', '.join(joining)}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
     problem = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
@@ -294,7 +305,7 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
 def build_member_rows(
     node: Node, reports: Mapping[str, MemberReport], faults: Mapping[str, str]
 ) -> list[dict[str, Any]]:
-    """Build a row for every member, sorted by id.
+    """Build a row for every member and joining node, sorted by id.
 
     For a member without a report, show this node's view of it and why the report is missing.
     """
@@ -302,14 +313,14 @@ def build_member_rows(
     newest = max(report.commit_index for report in reports.values())
     same = compare_member_hashes(reports)
     found = []
-    for member in sorted({*seen, *reports}):
+    for member in sorted({*seen, *reports, *list_joining(node)}):
         report = reports.get(member)
         known = msgspec.structs.asdict(report or MemberReport("unknown", 0, 0, 0))
         del known["plugin_data"], known["elections"]
         found.append(
             {
                 "id": member,
-                "reachable": member not in seen or seen[member].reachable,
+                "reachable": seen[member].reachable if member in seen else report is not None,
                 "lag": None if report is None else max(0, newest - report.applied_index),
                 "agrees": same.get(member),
                 **known,

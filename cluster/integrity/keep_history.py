@@ -9,6 +9,7 @@ from cluster.storage import kv
 from cluster.storage.history import History, HistoryLimits
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import Store
+from swoosh import observed_time
 
 
 def update_history(directory: Path, limits: HistoryLimits | None, target: KeyValue, base: KeyValue | None) -> None:
@@ -34,4 +35,11 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
     finally:  # on a full disk, too
         if limits is not None:
             room = sum(part.size for part in history.parts()) + kv.free_bytes(directory)
-            history.prune(min(limits.size, room // 2), upto.stamp_us - limits.age_us)
+            history.prune(min(limits.size, room // 2), _find_expiry_us(store, limits.age_us))
+
+
+def _find_expiry_us(store: Store, age_us: int) -> int:
+    """Return the time before which entries are too old. Gaps in the log's time count as they do for retention."""
+    if store.observed_time is None:
+        return store.position().stamp_us - age_us
+    return observed_time.find_expiry(store.observed_time, age_us // 1000).before_ms * 1000

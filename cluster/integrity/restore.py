@@ -248,12 +248,14 @@ def _remove_node_data(database: KeyValue) -> None:
     """Remove what is not state: log, votes, members, refusals, snapshots, and what the old members had agreed on.
 
     The index of the last erasure stays, so that the new nodes clean up after it: the old one may not have been done.
+    So does the observed time, after which the time until the restore is a gap.
     """
     batch = KeyValueBatch()
     for family in (Family.META, Family.LOG, *layout.NODE_LOCAL):
         batch.delete_range(family, b"", _END)
-    if (erased := database.get(Family.META, layout.ERASED)) is not None:
-        batch.put(Family.META, layout.ERASED, erased)
+    for key in (layout.ERASED, layout.OBSERVED_TIME):
+        if (document := database.get(Family.META, key)) is not None:
+            batch.put(Family.META, key, document)
     database.write(batch, sync=True)
 
 

@@ -7,10 +7,10 @@ checks protect availability; safety does not depend on them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from cluster.node.greetings import GreetingFailure, GreetingResponse
+from cluster.node.greetings import Greeting, GreetingFailure, GreetingResponse
 from cluster.proposals.chart_support import ACTIVATION, Objection, extract_cluster_commands, supports_chart
 from cluster.raft.wire import Hello
 from swoosh.entry import Item
@@ -84,6 +84,8 @@ class ChangeReadiness:
             "removing": change.removing,
             "waiting_for": self._find_unready_members(change),
             "ready": self._describe_ready_members(change),
+            "differences": {node: greeting.differing for node, greeting in self._collect_greetings(change.adding)},
+            "secrets": self._list_secrets(),
         }
 
     def find_objection(self, item: Item) -> Objection | None:
@@ -130,6 +132,15 @@ class ChangeReadiness:
         return (
             silent or {node: reason for node, reason in obstacles.items() if reason}
         ) | self._find_outdated_members()
+
+    def _collect_greetings(self, nodes: Iterable[str]) -> list[tuple[str, Greeting]]:
+        answers = {node: self._answer_of(node) for node in sorted(nodes)}
+        return [(node, answer.greeting) for node, answer in answers.items() if isinstance(answer, GreetingResponse)]
+
+    def _list_secrets(self) -> list[str]:
+        """Return the keys of the present members' configurations that name secrets, as far as the members respond."""
+        greetings = self._collect_greetings(self._machine.registry.cluster.members.nodes)
+        return sorted({key for _, greeting in greetings if greeting.settings for key in greeting.settings.secrets})
 
     def _describe_ready_members(self, change: MemberChange) -> dict[str, dict[str, str]]:
         return {

@@ -11,7 +11,7 @@ The order matters:
    leader adds entries until two follow it.
 2. A new snapshot replaces all others, so that a peer that lacks the deleted entries has one to install.
 3. The log is cut right after the erasure, at the same entry on every node. The refusals are deleted.
-4. The store is compacted.
+4. The store is compacted, once the disk has room for that. All nodes get here at the same moment.
 5. The snapshot of step 2 shares the files from before the compaction, so another replaces it.
 """
 
@@ -25,6 +25,7 @@ import msgspec
 import structlog
 
 from cluster.integrity.scrubber import StoreScrubber
+from cluster.proposals.disk_check import MIB, DiskMonitor
 from cluster.proposals.queue import ProposalQueue
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import SnapshotInstaller
@@ -64,13 +65,15 @@ class CleanupProgress(msgspec.Struct, frozen=True):
     """How far a node has got with removing its copies of erased projects.
 
     ``erased_at`` is the log index of the newest erasure that the node has applied, and ``cleaned`` that of the last
-    erasure after which it has cleaned up; both are 0 for none. ``error`` says why the last attempt failed.
+    erasure after which it has cleaned up; both are 0 for none. ``error`` says why the last attempt failed. If
+    that was for lack of disk space, ``needs_free_bytes`` says how much must be free.
     """
 
     erased_at: int = 0
     cleaned: int = 0
     stage: CleanupStage = CleanupStage.DONE
     error: str | None = None
+    needs_free_bytes: int | None = None
 
     @property
     def is_pending(self) -> bool:
@@ -83,7 +86,20 @@ class CleanupProgress(msgspec.Struct, frozen=True):
         if not self.is_pending:
             return None
         doing = f"failed, and is tried again: {self.error}" if self.error else f"is not finished: {self.stage}"
-        return f"the cleanup after the erasure at index {self.erased_at} {doing}"
+        return (
+            f"the cleanup after the erasure at index {self.erased_at} {self.error if self.needs_free_bytes else doing}"
+        )
+
+
+class _NoRoom(Exception):
+    """Raised before a compaction for which the disk has no room."""
+
+    def __init__(self, required: int, free: int) -> None:
+        super().__init__(
+            f"waits for disk space: it needs {-(-required // MIB)} MiB free, and has {free // MIB} MiB. "
+            "It goes on by itself once you have made room"
+        )
+        self.required = required
 
 
 class Cleanup:
@@ -101,12 +117,14 @@ class Cleanup:
         snapshots: SnapshotTaker,
         installer: SnapshotInstaller,
         scrubber: StoreScrubber,
+        disk: DiskMonitor,
     ) -> None:
         self._machine, self._store, self._purger, self._clock = machine, store, purger, clock
         self._raft, self._proposals, self._snapshots = raft, proposals, snapshots
-        self._installer, self._scrubber = installer, scrubber
+        self._installer, self._scrubber, self._disk = installer, scrubber, disk
         self._cleaned, self._stage = purger.read_cleaned_index(), CleanupStage.WAITING
         self._error: str | None = None
+        self._needs_free_bytes: int | None = None
         self._erased = WakeupSignal()
         self._is_adding_entry = False
 
@@ -114,9 +132,8 @@ class Cleanup:
     def progress(self) -> CleanupProgress:
         """How far this node has got with the cleanup after the newest erasure."""
         erased_at = self._store.erased_at
-        return CleanupProgress(
-            erased_at, self._cleaned, self._stage if self._cleaned < erased_at else CleanupStage.DONE, self._error
-        )
+        stage = self._stage if self._cleaned < erased_at else CleanupStage.DONE
+        return CleanupProgress(erased_at, self._cleaned, stage, self._error, self._needs_free_bytes)
 
     def on_applied(self, applied: Applied) -> None:
         """Start the cleanup at once if the applied entry is an erasure."""
@@ -156,7 +173,9 @@ class Cleanup:
         self._store.forget_refusals()
 
         self._enter_stage(CleanupStage.COMPACTING)
-        await self._retry_until_done(partial(self._purger.compact, await self._find_erased_projects()))
+        await self._retry_until_done(
+            partial(self._purger.compact, await self._find_erased_projects(), self._require_room)
+        )
 
         self._enter_stage(CleanupStage.FILES)
         await self._delete_files(erased_at)
@@ -206,6 +225,13 @@ class Cleanup:
                 await self._clock.sleep(0)
         return erased
 
+    def _require_room(self, work_bytes: int) -> None:
+        required = self._disk.compute_required_free(work_bytes)
+        if self._disk.free_bytes < required:
+            raise _NoRoom(required, self._disk.free_bytes)
+        if self._needs_free_bytes:
+            self._error = self._needs_free_bytes = None
+
     async def _delete_files(self, erased_at: int) -> None:
         if await self._purger.has_obsolete_files():
             self._scrubber.restart_pass()
@@ -222,6 +248,11 @@ class Cleanup:
         while True:
             try:
                 await work()
+            except _NoRoom as lack:
+                if not self._needs_free_bytes:
+                    _log.warning("the cleanup after an erasure waits for disk space", needs_mib=lack.required // MIB)
+                self._error, self._needs_free_bytes = str(lack), lack.required
+                await self._wait_for_room(lack.required)
             except OSError as error:
                 self._error = str(error)
                 _log.warning("the cleanup after an erasure failed", reason=self._error)
@@ -229,6 +260,11 @@ class Cleanup:
             else:
                 self._error = None
                 return
+
+    async def _wait_for_room(self, required: int) -> None:
+        """Wait until so much is free. The need may shrink too, so return after the usual pause at the latest."""
+        deadline = self._clock.monotonic() + RETRY_SECONDS
+        await self._wait_until(lambda: self._disk.free_bytes >= required or self._clock.monotonic() >= deadline)
 
     async def _wait_until(self, condition: Callable[[], bool]) -> None:
         while not condition():

@@ -17,6 +17,7 @@ from msgspec.msgpack import Decoder
 from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.node.address_book import AddressBook
+from cluster.node.shared_settings import JoiningSettings, MemberSettings
 from cluster.raft.driver import Raft
 from cluster.raft.install import SnapshotInstaller
 from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
@@ -38,6 +39,8 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
         trouble: why it could not work as a member.
         unreached: the next members that it cannot reach, each with the reason.
         dismisses: its state says that the receiver was removed, or that the receiver's change was cancelled.
+        settings: its settings, if it is a present member and a change is in progress.
+        differing: the settings in which it differs from the members. None unless it is new and has compared them.
     """
 
     epoch: int
@@ -50,6 +53,8 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
     trouble: str | None = None
     unreached: dict[str, str] = {}
     dismisses: bool = False
+    settings: MemberSettings | None = None
+    differing: tuple[str, ...] | None = None
 
 
 GREET = PeerCall[Greeting, Greeting]("/peer/members/greet", Decoder(Greeting), Decoder(Greeting), 16 << 10)
@@ -96,7 +101,9 @@ class Greetings:
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         principal: Callable[[], str],
         problem: Callable[[], str | None],
+        settings: JoiningSettings,
     ) -> None:
+        self._settings = settings
         self._raft, self._machine, self._installer, self._addresses = raft, machine, installer, addresses
         self._peers, self._clock, self._spawn, self._principal, self._problem = peers, clock, spawn, principal, problem
         self._results: dict[str, GreetingResponse | GreetingFailure] = {}
@@ -190,6 +197,8 @@ class Greetings:
         members, hello, progress = self._members, self._raft.local_hello(), self._installer.progress
         others = [node for node in members.change.members if node != hello.node] if members.change else []
         answers = {node: self._results.get(node, NOT_ASKED) for node in others}
+        is_member, is_dismissed = hello.node in members.nodes, receiver in (members.retired or {})
+        known = [each.settings for node, each in self.received.items() if each.settings and node in members.nodes]
         return Greeting(
             epoch=members.config_epoch,
             applied=self._machine.position.index,
@@ -200,5 +209,7 @@ class Greetings:
             installing=None if progress is None else progress.index,
             trouble=self._problem(),
             unreached={node: answer.reason for node, answer in answers.items() if isinstance(answer, GreetingFailure)},
-            dismisses=receiver in (members.retired or {}),
+            dismisses=is_dismissed,
+            settings=self._settings.build_manifest() if members.change and is_member and not is_dismissed else None,
+            differing=self._settings.find_differences(known) if known and not is_member else None,
         )

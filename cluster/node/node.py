@@ -39,6 +39,7 @@ from cluster.node.peer_checks import PeerChecks
 from cluster.node.plugin import Plugin
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
+from cluster.node.shared_settings import JoiningSettings
 from cluster.node.signing_key import find_key_problem
 from cluster.node.submitter import Submitter
 from cluster.node.unfit_leader import LeaderFitness
@@ -47,12 +48,14 @@ from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.chart_support import Objection
 from cluster.proposals.disk_check import DiskMonitor
+from cluster.proposals.gap_check import find_gap_objection
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import ProposalQueue
 from cluster.proposals.secret_check import SecretCheck
 from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import VoteCollector
 from cluster.providers.provider import Leadership, NodeSigner, Provider
+from cluster.providers.time_observer import TimeObserver
 from cluster.raft.driver import Raft, Role
 from cluster.raft.install import SnapshotInstaller
 from cluster.raft.journal import Journal
@@ -116,6 +119,8 @@ class Node:
         clock = self.clock = parts.clock
         self.config, self.certificate, self._parts, self._key = config, parts.certificate, parts, parts.key
         self.caller_certificate, self.elections = parts.caller_certificate, ElectionLog(config.node_id, clock)
+        self.started_ms = clock.wall_us() // 1000
+        """When this process built the node. Whoever sees another value knows that it has restarted."""
         self._background = BackgroundTasks()
         self.spawn = self._background.spawn
         self._check_timer: TimerHandle | None = None
@@ -126,6 +131,7 @@ class Node:
         machine = self.machine = Machine(chart, genesis_document.cluster_id(genesis), store)
         earlier = genesis_document.list_earlier_cluster_ids(genesis)
         self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
+        self.time_observer = TimeObserver(machine, store, clock)
         self.votes = VoteCollector(machine)
         gate = self.license = LicenseGate(machine, clock, earlier)
         self.outbound_rules = integrations_setup.build_outbound_rules(config, clock, gate)
@@ -149,7 +155,6 @@ class Node:
         self.donor = SnapshotDonor(config.node_id, parts.shelf, clock)
         self.snapshots = self._create_snapshots(chart, pace)
         self.scrubber = StoreScrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
-        self.cleanup = self._create_cleanup()
         self.look_back = None
         if parts.history is not None:
             self.look_back = PastStateReader(parts.history, genesis, store, self.raft, clock)
@@ -159,6 +164,7 @@ class Node:
             min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB,
             stall_timeout=config.timing.election_min,
         )
+        self.cleanup = self._create_cleanup()
         self.disk_space = DiskSpace(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
         self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.stalled_s is None)
         self._create_member_change_parts()
@@ -225,16 +231,20 @@ class Node:
             snapshots=self.snapshots,
             installer=self.installer,
             scrubber=self.scrubber,
+            disk=self.disk,
         )
 
     def _create_member_change_parts(self) -> None:
         """Build the parts that talk to nodes outside of this node's Raft group."""
         raft, machine, peers, clock = self.raft, self.machine, self._parts.peers, self.clock
+        self._joining_settings = JoiningSettings(self.config, self._parts.entropy)
         self.greetings = Greetings(
             *(raft, machine, self.installer, self.addresses, peers, clock),
             spawn=self.spawn,
             principal=lambda: self._key.principal,
-            problem=lambda: raft.suspended or self.disk.problem,
+            # A member whose disk is nearly full already must not hold up the move to larger ones.
+            problem=lambda: raft.suspended or (self.disk.slowness if raft.is_voter else self.disk.problem),
+            settings=self._joining_settings,
         )
         self.catch_up = CatchUp(raft, machine, self.greetings, self.installer, peers, clock)
         skew_max_us = self.config.timing.skew_max_us
@@ -271,6 +281,7 @@ class Node:
             health=self.health,
             checkpoints=self.checkpoints,
             disk=self.disk,
+            chart=lambda: self.chart,
             clock=self.clock,
             forward_wait=self.config.file.http.forward_wait_ms / 1000,
         )
@@ -285,7 +296,7 @@ class Node:
         """These are called when this node's role, its term or its known leader has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
             *(self.snapshots.on_applied, quota.on_applied, gate.on_applied, self._automatic_votes.on_applied),
-            self.cleanup.on_applied,
+            *(self.cleanup.on_applied, self.time_observer.on_applied),
         ]
         self._providers = self._create_providers(config)
         self._suspend_if_chart_unsupported()
@@ -335,6 +346,7 @@ class Node:
         self.config = config
         self.secret_check.scanner.use(config.policy)
         self.peer_checks.set_config(config)
+        self._joining_settings.set_config(config)
         self._quota.limit = config.file.projects_per_signer
         self._providers = self._create_providers(config)
         self._start_leader_work()
@@ -507,6 +519,7 @@ class Node:
             *(self.raft.term, self.machine, self.clock, self._key, self.submitter.submit_as_leader),
             enqueue_note=self._proposals.enqueue_note,
             scanner=self.secret_check.scanner,
+            time_observer=self.time_observer,
         )
         self._work.start(leadership, self.providers)
 
@@ -516,10 +529,12 @@ class Node:
             self.raft.suspend(reason)
 
     def _find_objection(self, item: Item) -> Objection | None:
-        lacking = chart_support.find_chart_objection(
-            item, self.machine, self._collect_member_builds
-        ) or self.member_change.find_objection(item)
-        return lacking or next(filter(None, (plugin.find_objection(item) for plugin in self.plugins)), None)
+        return (
+            chart_support.find_chart_objection(item, self.machine, self._collect_member_builds)
+            or self.member_change.find_objection(item)
+            or find_gap_objection(item, self.chart, self.time_observer)
+            or next(filter(None, (plugin.find_objection(item) for plugin in self.plugins)), None)
+        )
 
     def _collect_member_builds(self) -> dict[str, Hello | None]:
         """Return what each member has reported about its build, or None for a member that cannot be reached."""

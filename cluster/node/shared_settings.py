@@ -10,13 +10,14 @@ What counts is a setting's meaning: not the name of its file, the order of its l
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import msgspec
 
 from cluster.config import NodeConfig
 from cluster.providers.system import SystemSettings
+from cluster.runtime.randomness import Entropy
 from swoosh.hashing import digest_bytes
 
 KEY_BYTES = 32
@@ -55,11 +56,18 @@ def shared_settings(config: NodeConfig) -> dict[str, Any]:
     }
 
 
+def list_joining_settings(config: NodeConfig) -> dict[str, Any]:
+    """Return the settings in which a new node must equal the members: the shared ones, and how callers may connect."""
+    http = config.file.http
+    own = {"http.tls_certificate": bool(http.tls_certificate), "http.plain_http": http.plain_http}
+    return shared_settings(config) | own | {"http.hosts": bool(config.hosts)}
+
+
 class SettingDigests:
     """Computes keyed digests of one configuration's shared settings, and compares them with those of other nodes."""
 
-    def __init__(self, config: NodeConfig) -> None:
-        values = shared_settings(config).items()
+    def __init__(self, config: NodeConfig, select: Callable[[NodeConfig], dict[str, Any]] = shared_settings) -> None:
+        values = select(config).items()
         self._hashes = {
             name: digest_bytes(msgspec.json.encode((name, value), order="sorted")) for name, value in values
         }
@@ -79,4 +87,38 @@ class SettingDigests:
             name
             for name, own in self.compute_digests(key).items()
             if not hmac.compare_digest(theirs.get(name, own), own)
+        )
+
+
+class MemberSettings(msgspec.Struct, frozen=True):
+    """What a member tells the new nodes about its settings: their keyed digests, and the names of its secrets."""
+
+    key: bytes
+    digests: dict[str, bytes]
+    secrets: tuple[str, ...]
+
+
+class JoiningSettings:
+    """Lets a node that is being added compare its settings with those of the members, which it has no link to yet."""
+
+    def __init__(self, config: NodeConfig, entropy: Entropy) -> None:
+        self._entropy = entropy
+        self.set_config(config)
+
+    def set_config(self, config: NodeConfig) -> None:
+        """Use this configuration from now on."""
+        self._digests, self._secrets = SettingDigests(config, list_joining_settings), tuple(sorted(config.secret_keys))
+        self._own: MemberSettings | None = None
+
+    def build_manifest(self) -> MemberSettings:
+        """Return this node's settings for a greeting."""
+        if self._own is None:
+            key = self._entropy.token(KEY_BYTES)
+            self._own = MemberSettings(key, self._digests.compute_digests(key), self._secrets)
+        return self._own
+
+    def find_differences(self, members: Iterable[MemberSettings]) -> tuple[str, ...]:
+        """Return the names of the settings in which this node differs from any of these members."""
+        return tuple(
+            sorted({name for each in members for name in self._digests.find_differences(each.key, each.digests)})
         )

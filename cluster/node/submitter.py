@@ -7,7 +7,7 @@ The leader puts proposals into its own queue (proposals/queue.py). Any other nod
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import islice
 
@@ -23,6 +23,7 @@ from cluster.proposals.turns import TurnScheduler
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
 from cluster.runtime.clock import Clock, wait_until_deadline
+from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem, count_item_outcomes
 from swoosh.errors import Malformed
 from swoosh.outcome import Answer, Code, Refused, Unavailable, adjust_answers_for_retry, build_not_admitted
@@ -37,6 +38,7 @@ class Submitter:
     """Passes proposals and votes to the leader, which may be this node, and retries them after a change of leader.
 
     Args:
+        chart: returns the active statechart.
         forward_wait: how many seconds items are held while there is no leader.
     """
 
@@ -54,12 +56,13 @@ class Submitter:
         health: Health,
         checkpoints: Checkpointer,
         disk: DiskMonitor,
+        chart: Callable[[], Chart],
         clock: Clock,
         forward_wait: float,
     ) -> None:
         self._raft, self._proposals, self._turns, self._forwarder = raft, proposals, turns, forwarder
         self._admission, self._votes, self._refusals, self._reader = admission, votes, refusals, reader
-        self._health, self._checkpoints, self._disk = health, checkpoints, disk
+        self._health, self._checkpoints, self._disk, self._chart = health, checkpoints, disk, chart
         self._clock, self._forward_wait = clock, forward_wait
         self._may_wait_for_leader = True
         self._leader_changed: asyncio.Future[None] | None = None
@@ -123,19 +126,22 @@ class Submitter:
     ) -> list[Answer]:
         """Submit items if this node is the leader, and otherwise refuse them. They are never forwarded."""
         refusal = self._check_may_queue(items)
+        if refusal is not None and refusal.code is Code.DISK_LOW and len(items) > 1:  # some of them may be repairs
+            singly = [self.submit_as_leader([item], deadline, dry_run=dry_run) for item in items]
+            return [answer for answers in await asyncio.gather(*singly) for answer in answers]
         if refusal is not None:
             return [refusal] * sum(map(count_item_outcomes, items))
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
 
-    def _check_may_queue(self, items: Sequence[Item] = ()) -> Unavailable | None:
+    def _check_may_queue(self, items: Sequence[Item]) -> Unavailable | None:
         """Return a refusal if this node may not queue proposals as the leader now, and otherwise None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
             return build_not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
         if self._checkpoints.halted is not None:
             return build_not_admitted(Code.HALTED, self._checkpoints.halted)
-        return self._disk.check_admission(items)
+        return self._disk.check_admission(items, self._chart())
 
     async def submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False

@@ -18,6 +18,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Protocol, runtime_checkable
 
+from cluster.providers.time_observer import TimeObserver
 from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN
@@ -223,8 +224,11 @@ class Leadership(NodeSigner):
         *,
         enqueue_note: EnqueueNote = lambda note, done: done(False),
         scanner: Scanner = _SCANNER,
+        time_observer: TimeObserver | None = None,
     ) -> None:
         super().__init__(machine, clock, key, scanner=scanner)
+        self.time_observer = time_observer
+        """The node's observer, which also knows the time before this term. None if there is no node, as in tests."""
         self.term, self._submit, self._enqueue_note = term, submit, enqueue_note
         self.extra_fact_fields = {"gathered_term": term}
         self.on_applied: list[Callable[[Applied], None]] = []

@@ -3,6 +3,8 @@
 The order makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose the removal.
 A leader keeps nothing that the next one would miss; at worst, the next leader archives some records again.
 
+The age of a record counts only the time that leaders have lived through (swoosh/observed_time.py).
+
 The work is done in small slices with pauses, so that callers hardly notice it. A project is left alone until it has
 enough for one step, or something is overdue by a tenth of the period, since each step is itself a record.
 """
@@ -10,7 +12,7 @@ enough for one step, or something is overdue by a tenth of the period, since eac
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from functools import partial
 from itertools import islice, takewhile
 from typing import Any, NamedTuple, TypeVar
@@ -20,13 +22,14 @@ from msgspec.structs import asdict
 from cluster.providers.archive import Archiver
 from cluster.providers.outbox import Outbox
 from cluster.providers.provider import Leadership, ProposalRetry
+from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
 from cluster.storage import archive
 from cluster.storage.oldest_records import iterate_oldest_steps
 from cluster.storage.store import Store
-from swoosh import limits, retention, state, wal
-from swoosh.entry import ProposalItem
-from swoosh.hlc import HLC
+from swoosh import limits, observed_time, retention, state, wal
+from swoosh.entry import ProposalItem, TimeGap
+from swoosh.hlc import HLC, duration_text, format_timestamp
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
@@ -44,6 +47,10 @@ SLICE_RECORDS, SLICE_TASKS, PAUSE_SECONDS = 32, 512, 0.005
 SWEEP_PROJECTS, SWEEP_SECONDS = 200, 0.5
 CHECK_INTERVAL_MS_MAX = 3_600_000
 """The longest time between two checks of one project."""
+OBSERVATIONS_A_PERIOD = 100
+"""The observed time is recorded this often, and at least once an hour. The rest is lost when all nodes stop."""
+REPORTED_GAP_MS = 1_000
+"""Shorter delays are not worth an admin's attention."""
 RETRY_MS = 5_000
 T = TypeVar("T")
 
@@ -81,6 +88,8 @@ class Remover:
         self.counts = Counter(records_removed=0, tasks_removed=0)
         self._failure: str | None = None
         self._blocked_reasons: dict[str, str] = {}
+        self._uncounted: dict[str, tuple[TimeGap, ...]] = {}
+        """The gaps in the log's time that delay the removal from each project."""
         self._watched: set[str] = set()
         """The projects that may have a retention period. The others cost nothing until a step gives them one."""
         self._next_checks: dict[str, _NextCheck] = {}
@@ -90,14 +99,18 @@ class Remover:
     @property
     def problem(self) -> str | None:
         """Why nothing can be removed from some project, or why this provider failed. None if nothing is wrong."""
-        for project, reason in self._blocked_reasons.items():
-            whose = (
-                f"{len(self._blocked_reasons)} projects, such as {project}"
-                if len(self._blocked_reasons) > 1
-                else project
+        problems = [self._failure]
+        if self._blocked_reasons:
+            reason = next(iter(self._blocked_reasons.values()))
+            problems = [f"nothing is removed from {_name_projects(self._blocked_reasons)}: {reason}"]
+        if self._uncounted:
+            gaps = next(iter(self._uncounted.values()))
+            problems.append(
+                f"old records of {_name_projects(self._uncounted)} stay longer, because no leader has lived through "
+                f"{duration_text(sum(gap.length_ms for gap in gaps))} of the log's time since "
+                f"{format_timestamp(gaps[0].start_ms)}; if that time has really passed, run `swoosh retention accept`"
             )
-            return f"nothing is removed from {whose}: {reason}"
-        return self._failure
+        return "; ".join(filter(None, problems)) or None
 
     @problem.setter
     def problem(self, reason: str | None) -> None:
@@ -116,15 +129,19 @@ class Remover:
                         await self._remove_expired(leadership, project_id)
                     if number % SWEEP_PROJECTS == 0:
                         await leadership.clock.sleep(SWEEP_SECONDS)
+                if leadership.caught_up and self._store.observed_time is not None:  # a period may be set again
+                    await self._record_time(leadership, CLUSTER, CHECK_INTERVAL_MS_MAX)
                 self._failure = None
         finally:
             leadership.on_applied.remove(on_applied)
-            self._blocked_reasons, self._next_checks, self._archived = {}, {}, {}
+            self._blocked_reasons, self._uncounted, self._next_checks, self._archived = {}, {}, {}, {}
 
     def _on_applied(self, machine: Machine, applied: Applied) -> None:
         for record, _ in applied.records:
             if record.transition_name == "CLUSTER_RETENTION_SET":
                 self._watched = set(machine.project_ids())
+            elif record.transition_name == observed_time.ACCEPTED:
+                self._next_checks.clear()
             elif record.transition_name == "RETENTION_SET" or record.seq == 1:
                 self._watched.add(record.project)
 
@@ -139,15 +156,19 @@ class Remover:
         return retention.get_retention_policy(leadership.registry.cluster, regions)
 
     async def _remove_expired(self, leadership: Leadership, project_id: str) -> None:
-        policy, next_check = self._read_policy(leadership, project_id), self._next_checks.get(project_id)
+        policy = self._read_policy(leadership, project_id)
         if not policy.period_ms:
             self._watched.discard(project_id)
             self._blocked_reasons.pop(project_id, None)
+            self._uncounted.pop(project_id, None)
             return
+        interval_ms = min(policy.period_ms // OBSERVATIONS_A_PERIOD, CHECK_INTERVAL_MS_MAX)
+        await self._record_time(leadership, project_id, interval_ms)
+        next_check = self._next_checks.get(project_id)
         if next_check is not None and next_check.policy == policy and leadership.now_ms < next_check.at_ms:
             return
         slack_ms = min(policy.period_ms // 10, DAY_MS)
-        before_ms, pause_ms = leadership.now_ms - policy.period_ms, min(slack_ms, CHECK_INTERVAL_MS_MAX)
+        before_ms, pause_ms = self._find_expiry(leadership, project_id, policy), min(slack_ms, CHECK_INTERVAL_MS_MAX)
         try:
             if policy.archive and self._archiver is None:
                 raise _RemovalBlocked(
@@ -162,6 +183,25 @@ class Remover:
         else:
             self._blocked_reasons.pop(project_id, None)
         self._next_checks[project_id] = _NextCheck(policy, leadership.now_ms + pause_ms)
+
+    # --- time ---------------------------------------------------------------------------------------------------------
+
+    async def _record_time(self, leadership: Leadership, project_id: str, interval_ms: int) -> None:
+        """Write the observed time into the log, if the last observation is older than the interval."""
+        observer, interval_ms = _get_observer(leadership), max(interval_ms, round(SWEEP_SECONDS * 1000))
+        if observer and (note := observer.prepare_note(leadership.now_ms, project_id, interval_ms)):
+            await leadership.commit_note(note)
+
+    def _find_expiry(self, leadership: Leadership, project_id: str, policy: RetentionPolicy) -> int:
+        """Return the time up to which a project's records have expired, and note the gaps that delay it."""
+        expiry = observed_time.Expiry(leadership.now_ms - policy.period_ms)
+        if observer := _get_observer(leadership):
+            expiry = observed_time.find_expiry(observer.measure(leadership.now_ms, project_id), policy.period_ms)
+        if sum(gap.length_ms for gap in expiry.uncounted) >= REPORTED_GAP_MS:
+            self._uncounted[project_id] = expiry.uncounted
+        else:
+            self._uncounted.pop(project_id, None)
+        return expiry.before_ms
 
     # --- records ------------------------------------------------------------------------------------------------------
 
@@ -267,6 +307,16 @@ class Remover:
             await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
             raise _RemovalBlocked("the archive cannot be written")
         exits.failpoint("retention.archived")
+
+
+def _get_observer(leadership: Leadership) -> TimeObserver | None:
+    """Return the node's observer of the time. Under an older statechart there is none, and all time counts."""
+    return leadership.time_observer if observed_time.is_supported(leadership.machine.chart) else None
+
+
+def _name_projects(projects: Collection[str]) -> str:
+    first = next(iter(projects))
+    return f"{len(projects)} projects, such as {first}" if len(projects) > 1 else first
 
 
 def _get_project(leadership: Leadership, project_id: str) -> Project:

@@ -20,12 +20,13 @@ from __future__ import annotations
 import bisect
 import fcntl
 import os
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from enum import StrEnum
 from itertools import pairwise
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import msgspec
 from rocksdict import (
@@ -51,6 +52,9 @@ from cluster.storage import endless_records
 
 _MIB = 1 << 20
 _MANIFEST_BYTES = 4 * _MIB
+MANIFEST_REPLACEMENT_BYTES = 4 * _MANIFEST_BYTES
+"""The disk space that `retire_manifest` takes for a moment."""
+_TABLE_NUMBER = re.compile(r"^ *(\d+):", re.MULTILINE)
 """RocksDB begins a new list of its files when the list is longer than this. That is enough for more than a terabyte."""
 _FILES_A_PIECE = 4
 _ERRORS = "rocksdb.background-errors"
@@ -290,6 +294,30 @@ class RocksKeyValue:
             return [(start, end)]
         inside = sorted(key for file in self._db.live_files() if start < (key := file["start_key"]) < end)
         return [*pairwise([start, *inside[_FILES_A_PIECE::_FILES_A_PIECE]]), (start, end)]
+
+    def estimate_compaction(self, family: Family, start: bytes | None, end: bytes | None, *, kept: bytes = b"") -> int:
+        """Estimate how many bytes `compact` writes for this range. Rows before the key ``kept`` are all deleted.
+
+        If the range has bounds, its rows are all deleted too. A file that holds only deleted rows costs nothing. Each
+        other file in the range is rewritten, together with those that it overlaps on the next level.
+        """
+        numbers = set(_TABLE_NUMBER.findall(self._tables[family].property_value("rocksdb.sstables") or ""))
+        files = [file for file in self._db.live_files() if str(int(Path(file["name"]).stem)) in numbers]
+
+        def overlaps(file: dict[str, Any], low: bytes | None, high: bytes | None) -> bool:
+            return (low is None or file["end_key"] >= low) and (high is None or file["start_key"] <= high)
+
+        def is_deleted(file: dict[str, Any]) -> bool:
+            is_inside = start is not None and end is not None and start <= file["start_key"] and file["end_key"] < end
+            return bool(is_inside or file["end_key"] < kept)
+
+        size, above = 0, list[dict[str, Any]]()
+        for level in sorted({file["level"] for file in files}):
+            ranges = [(start, end), *((file["start_key"], file["end_key"]) for file in above)]
+            rewritten = [each for each in files if each["level"] == level and any(overlaps(each, *r) for r in ranges)]
+            size += sum(file["size"] for file in rewritten if not is_deleted(file))
+            above = [file for file in rewritten if overlaps(file, start, end)] or above
+        return size
 
     def compact(self, family: Family, start: bytes | None, end: bytes | None) -> None:
         """Rewrite every file with keys in this range, without deleted and overwritten rows. None means no bound."""

@@ -7,6 +7,7 @@
 | META       | `checkpoint`                             | the last state a majority agreed on                          |
 | META       | `halt`                                   | since when no majority agrees; gone once one does            |
 | META       | `erased`                                 | the log index of the newest erasure of a project             |
+| META       | `observed_time`                          | how much of the log's time leaders have lived through        |
 | META       | `diverged`                               | where this node's state contradicted the majority's          |
 | META       | `raft`                                   | term, vote, incarnation (cluster/raft/journal.py)            |
 | META       | `members`                                | last seen stores (cluster/raft/store_identities.py)          |
@@ -46,13 +47,14 @@ GENESIS = b"genesis"
 CHECKPOINT = b"checkpoint"
 HALT = b"halt"
 ERASED = b"erased"
+OBSERVED_TIME = b"observed_time"
 DIVERGED = b"diverged"
 RAFT = b"raft"
 MEMBERS = b"members"
 EPOCH = b"epoch"
 JOURNALED = frozenset((RAFT, MEMBERS, EPOCH))
 """The documents in META that the journal writes, in its own format."""
-SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT, ERASED))
+SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT, ERASED, OBSERVED_TIME))
 """The documents in META that are the same on every node at the same entry. The others belong to one node."""
 NODE_LOCAL = (Family.REJECTION, Family.SNAPSHOT)
 """Families that, like LOG, describe one node and are not part of the state."""

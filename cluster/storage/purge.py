@@ -56,15 +56,27 @@ class DirectoryPurger:
         with suppress(OSError):  # `remove_leftovers` tries again, and raises it
             await self._run_in_thread(partial(self._history.remove_before, erased_at))
 
-    async def compact(self, projects: Sequence[str]) -> None:
-        """Rewrite the files that may hold deleted rows of these projects, of the log or of refusals."""
+    async def compact(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
+        """Rewrite the files that may hold deleted rows of these projects, of the log or of refusals.
+
+        Before each part of the work, ``require_room`` gets the bytes that the rest will write, and may raise. A
+        snapshot shares the old files, so they free no space meanwhile.
+        """
         older = await self._run_in_thread(self._store.retire_logs)
-        for family, start, end in _list_compaction_ranges(sorted(projects)):
+        ranges = list(_list_compaction_ranges(sorted(projects)))
+        sizes = await self._run_in_thread(lambda: [self._estimate_compaction(*each) for each in ranges])
+        for place, (family, start, end) in enumerate(ranges):
             for piece in await self._run_in_thread(partial(self._store.split_compaction_range, start, end)):
+                require_room(sum(sizes[place:]) + kv.MANIFEST_REPLACEMENT_BYTES)
                 await self._run_in_thread(partial(self._store.compact, family, *piece))
             exits.failpoint("cleanup.compacted")
+        require_room(kv.MANIFEST_REPLACEMENT_BYTES)
         older |= await self._run_in_thread(self._store.retire_manifest)
         self._obsolete = older | await self._run_in_thread(self._store.unused_tables)
+
+    def _estimate_compaction(self, family: Family, start: bytes | None, end: bytes | None) -> int:
+        first_entry = next(self._store.iterate(family), None) if family is Family.LOG else None
+        return self._store.estimate_compaction(family, start, end, kept=first_entry[0] if first_entry else b"")
 
     async def has_obsolete_files(self) -> bool:
         """Return whether files from before ``compact`` still exist. RocksDB keeps a file while an iterator reads it."""
@@ -125,7 +137,8 @@ class MemoryPurger:
     async def remove_history(self, erased_at: int) -> None:
         pass
 
-    async def compact(self, projects: Sequence[str]) -> None:
+    async def compact(self, projects: Sequence[str], require_room: Callable[[int], None]) -> None:
+        require_room(kv.MANIFEST_REPLACEMENT_BYTES)
         self._store.flush()
         exits.failpoint("cleanup.compacted")
 

@@ -25,7 +25,7 @@ from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, KeyValueBatch
 from swoosh import canonical, idempotency, state, submission
-from swoosh.entry import CheckpointItem, HashRequestItem, OutboxDeliveredItem, OutboxSkippedItem
+from swoosh.entry import CheckpointItem, HashRequestItem, ObservedTimeItem, OutboxDeliveredItem, OutboxSkippedItem
 from swoosh.errors import DECODE_ERRORS, CorruptDataError
 from swoosh.facts import StoredFact
 from swoosh.hlc import HLC, ZERO_HLC
@@ -116,6 +116,8 @@ class Store:
         """This is set if the state was found to be wrong. No node may run on it then."""
         self.erased_at = self._read_document(layout.ERASED, int) or 0
         """The log index of the newest erasure of a project; 0 before the first."""
+        self.observed_time = self._read_document(layout.OBSERVED_TIME, ObservedTimeItem)
+        """How far leaders have lived through the log's time; None before the first retention period."""
         newest = next(kv.iterate(Family.REJECTION, reverse=True), None)
         self._refusals = 0 if newest is None else layout.decode_number(newest[0]) + 1
 
@@ -170,6 +172,8 @@ class Store:
                     self._put_delivered(batch, outbox, project, seq)
                     row = layout.passed_over_key(outbox, project, seq)
                     _put_with_checksum(batch, Family.OUTBOX, row, canonical.encode(tuple(note)))
+                case ObservedTimeItem():
+                    self._put_observed_time(batch, note, applied.position)
                 case HashRequestItem():
                     pass  # nodes only report these; nothing is stored
         _put_with_checksum(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
@@ -213,6 +217,13 @@ class Store:
                 batch.delete(Family.OUTBOX, key)
         _put_with_checksum(batch, Family.META, layout.ERASED, canonical.encode(index))
         self.erased_at = index
+
+    def _put_observed_time(self, batch: KeyValueBatch, note: ObservedTimeItem, position: Position) -> None:
+        """Record an observation, unless it is outdated, or was made with a clock that has been set back since."""
+        known_ms = 0 if self.observed_time is None else self.observed_time.until_ms
+        if known_ms <= note.until_ms <= position.stamp_us // 1000:
+            _put_with_checksum(batch, Family.META, layout.OBSERVED_TIME, msgspec.json.encode(note))
+            self.observed_time = note
 
     def _put_delivered(self, batch: KeyValueBatch, outbox: str, project: str, seq: int) -> None:
         """Record a delivery, but never lower the number: a later leader may not know what an earlier one delivered."""

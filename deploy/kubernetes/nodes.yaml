@@ -5,7 +5,7 @@ metadata:
   labels: &labels {app.kubernetes.io/name: swoosh}
 spec:
   serviceName: swoosh-members
-  replicas: 3 # must match `swoosh init`; changing this number does not resize the cluster
+  replicas: 3 # changing this number alone does not resize the cluster: see docs/members.md
   ordinals: {start: 1}
   podManagementPolicy: Parallel # a node is ready only once a majority runs
   updateStrategy: {type: RollingUpdate} # one at a time, each after the last one is ready

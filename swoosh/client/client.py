@@ -582,9 +582,10 @@ class Client:
     ) -> _SendResult:
         """Send one request until a node gives a final answer or the deadline passes. Without a body, it is a read."""
         pauses = RetryBackoff(self._policy, 1 if endpoint else len(self._endpoints), self._entropy)
-        last_reply, may_be_applied = None, False
+        last_reply, may_be_applied, failures = None, False, retry.Failures()
         while True:
             reply: HttpReply | None = None
+            asked = endpoint or self._endpoints[0]
             try:
                 last_reply = reply = await self._send_once(path, body, deadline, prefer=prefer, endpoint=endpoint)
                 fate, last = retry.classify_reply(reply), retry.summarize_error_reply(reply)
@@ -595,10 +596,11 @@ class Client:
             if reply is not None and fate is AttemptStatus.FINAL:
                 return _SendResult(reply, may_be_applied)
             may_be_applied = may_be_applied or fate is AttemptStatus.IN_DOUBT
+            failures.add(asked, last, fate, reply)
             if endpoint is None:
                 self._rotate_endpoints()
             if not await retry.wait_before_retry(self._clock, pauses.next_delay_seconds(reply), deadline):
-                return _SendResult(None, may_be_applied, last, last_reply)
+                return _SendResult(None, may_be_applied, failures.most_telling, last_reply)
 
     async def _send_once(
         self, path: str, body: bytes | None, deadline: float, *, prefer: str = "", endpoint: str | None = None

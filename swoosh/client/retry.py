@@ -87,6 +87,27 @@ def summarize_error_reply(reply: HttpReply) -> str:
     return str(found.get("error") or found.get("code") or f"HTTP {reply.status}")
 
 
+class Failures:
+    """The latest failure at each endpoint during one call."""
+
+    def __init__(self) -> None:
+        self._latest: dict[str, tuple[int, str]] = {}
+
+    def add(self, endpoint: str, message: str, classify_reply: AttemptStatus, reply: HttpReply | None) -> None:
+        """Record how an attempt has failed. ``reply`` is None if there was none."""
+        if reply is None:
+            rank = 1 if classify_reply is AttemptStatus.IN_DOUBT else 0
+        else:
+            rank = 2 if parse_error_body(reply).get("code") in (None, Code.COLD, Code.NO_LEADER) else 3
+        self._latest.pop(endpoint, None)
+        self._latest[endpoint] = (rank, message)
+
+    @property
+    def most_telling(self) -> str:
+        """The message to report. A node's refusal says more than a node that is not ready, or a missing connection."""
+        return max(reversed(self._latest.values()), key=lambda failure: failure[0])[1]
+
+
 class RetryBackoff:
     """Computes the delays between the attempts of one call.
 

@@ -76,6 +76,31 @@ def set_cluster_retention(c: Context) -> Mapping[str, Any]:
     return {"settings": replace(c.registry.cluster.settings, retention=policy)}
 
 
+# --- gaps in the log's time -------------------------------------------------------------------------------------------
+
+
+class NamedGap(Inputs, frozen=True):
+    """Names a gap in the log's time by its start and its end."""
+
+    start_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    end_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+
+
+@inputs
+class TimeGaps(Inputs, frozen=True):
+    """Lists gaps in the log's time, exactly as `time_gaps` in `GET /health` has them. The leader refuses others."""
+
+    gaps: Annotated[tuple[NamedGap, ...], Meta(min_length=1, max_length=limits.TIME_GAPS_MAX)]
+
+
+@effect
+def accept_time_gaps(c: Context) -> Mapping[str, Any]:
+    """Record the gaps as accepted. Only the newest are kept, because the leader soon forgets an accepted gap."""
+    settings = c.registry.cluster.settings
+    gaps = (*(settings.accepted_gaps or ()), *((gap.start_ms, gap.end_ms) for gap in c.inputs.gaps))
+    return {"settings": replace(settings, accepted_gaps=gaps[-limits.TIME_GAPS_MAX :])}
+
+
 # --- removing records -------------------------------------------------------------------------------------------------
 
 

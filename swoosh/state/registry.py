@@ -54,11 +54,14 @@ class FlagsRegion(StateRegion, frozen=True):
 class SettingsRegion(StateRegion, frozen=True):
     """Holds the settings that differ from their defaults, and the ``retention`` policy for projects that have none
     of their own.
+
+    ``accepted_gaps`` has the start and the end of the gaps in the log's time that admins have accepted most recently.
     """
 
     phase: str = "OPEN"
     values: dict[str, Any] = {}
     retention: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET
+    accepted_gaps: tuple[tuple[int, int], ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class ActiveChartRegion(StateRegion, frozen=True):

@@ -31,7 +31,7 @@ def record(tmp_path, monkeypatch):
 async def kill(record, commands, to=FaultTarget.LEADER):
     cluster = ObservedCluster("atlas", URLS)
     cluster.wait_until_ready, cluster.wait_until_up = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
-    cluster.survey = AsyncMock(return_value=ClusterSurvey({name: {} for name in URLS}, {}))
+    cluster.survey = AsyncMock(return_value=ClusterSurvey({name: {"node": name} for name in URLS}, {}))
     faults = CommandFaultInjector(cluster, {FaultKind.KILL: commands}, record, 0)
     await faults.run_step_once(FaultStep(do=FaultKind.KILL, to=to, hold=0))
     return faults.faults
@@ -55,6 +55,18 @@ async def test_a_command_that_fails_or_hangs_is_undone_too(record, tmp_path, cau
 async def test_an_undo_that_fails_does_not_hide_that_its_cause_has_failed(record):
     with pytest.raises(RunAborted, match=r"(?s)exit code 7.*exit code 8.*may still last"):
         await kill(record, FaultCommands("exit 7", "exit 8"))
+
+
+@pytest.mark.parametrize("has_restarted", [False, True])
+@pytest.mark.parametrize("do", [FaultKind.KILL, FaultKind.PAUSE, FaultKind.ISOLATE])
+async def test_a_silent_node_shows_an_effect_only_if_the_fault_explains_it(record, do, has_restarted):
+    cluster = ObservedCluster("atlas", URLS)
+    cluster.wait_until_ready, cluster.wait_until_up = AsyncMock(return_value="b"), AsyncMock()
+    cluster.survey = AsyncMock(return_value=ClusterSurvey({}, {}))
+    cluster.fetch_status_report = AsyncMock(side_effect=[{"started_ms": 1}, {"started_ms": 1 + has_restarted}])
+    faults = CommandFaultInjector(cluster, {do: FaultCommands("true", "true")}, record, 0)
+    await faults.run_step_once(FaultStep(do=do, to=FaultTarget.LEADER, hold=0))
+    assert faults.faults[0].effective == (has_restarted == (do is FaultKind.KILL))
 
 
 def test_a_repair_that_does_not_name_the_cluster_says_what_is_left_there(tmp_path, monkeypatch):

@@ -111,3 +111,23 @@ def test_an_activation_can_wait_until_every_node_has_the_chart(
     assert [inputs["supported_by"] for inputs in sent] == [["n1", "n2", "n3"]]
     waits = [line for line in done.stderr.splitlines() if line.startswith("Wait: ")]
     assert len(waits) == 3 and waits[-1] == f"Wait: n2 lacks chart {next_chart().version}"
+
+
+def test_a_node_that_is_being_added_counts_among_all_nodes(told: list[dict[str, Any]]) -> None:
+    told[:] = [upgraded(name, member_change={"adding": ["n4"]}) for name in ("n1", "n2", "n3")]
+    assert "n4 did not answer" in check().output
+
+
+def test_status_names_an_older_statechart_once_all_nodes_have_a_newer_one() -> None:
+    def warns(*reports: dict[str, Any]) -> bool:
+        warnings = ClusterSurvey({each["node"]: each for each in reports}, {}).iter_warnings()
+        return any("swoosh upgrade activate" in each for each in warnings)
+
+    assert warns(upgraded("n1"), upgraded("n2"))
+    assert not warns(upgraded("n1"), node("n2")) and not warns(upgraded("n1", chart_hash=NEW))
+
+
+def test_a_restore_says_that_it_keeps_an_older_statechart(tmp_path: Path) -> None:
+    backup = Path(__file__).parents[1] / "released" / "backup-1.tar.gz"
+    done = swoosh("init", tmp_path / "c", "--nodes", "1", "--from-snapshot", backup)
+    assert done.exit_code == 0 and "older statechart" in done.output and "swoosh upgrade activate" in done.output

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from itertools import pairwise
+from itertools import pairwise, permutations
 from pathlib import Path
 from typing import Any
 
@@ -526,3 +526,16 @@ async def test_windows_are_returned_as_the_node_reports_them() -> None:
     found = await client(script).windows("atlas")
     assert (found.window_id, found.active_window_id, found.classes["review"].opens_in_ms) == ("w-2", "w-1", 300)
     assert script.asked[-1].url.endswith("/windows?project=atlas")
+
+
+async def test_a_refusal_is_reported_in_preference_to_nodes_that_cannot_serve() -> None:
+    class ObservedCluster(Script):
+        async def request(self, method: str, url: str, **how: Any) -> HttpReply:
+            if url.startswith("http://down"):
+                raise RequestNotSent(f"{url}: cannot connect")
+            code = "DISK_LOW" if url.startswith("http://full") else "COLD"
+            return HttpReply(503, {}, json.dumps({"code": code, "error": f"it is {code}", "admitted": False}).encode())
+
+    for endpoints in permutations(["http://full", "http://joining", "http://down"]):
+        with pytest.raises(Unavailable, match="it is DISK_LOW"):
+            await Client(endpoints, clock=LeapClock(), transport=ObservedCluster([])).get("/state")

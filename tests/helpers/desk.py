@@ -30,6 +30,7 @@ from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.providers.issue_settings import NO_SECRETS, IssueSettings
 from cluster.providers.kaching import KachingSettings
 from cluster.providers.provider import NodeSigner
+from cluster.providers.time_observer import TimeObserver
 from cluster.providers.whoosh_settings import CLOSED, WhooshSettings
 from cluster.raft.driver import PeerStatus, Role
 from cluster.runtime.clock import Clock, SystemClock
@@ -103,6 +104,7 @@ class Desk:
     recovery_s: float | None = 0.25
     stopping: bool = False
     first_index: int = 1
+    started_ms: int = 0
     policy: SecretPolicy = BUILT_IN
     settings: dict[str, Any] = field(default_factory=dict)
     plugins: Sequence[Any] = ()
@@ -148,6 +150,7 @@ class Desk:
         )
         self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
         self.cleanup = SimpleNamespace(progress=CleanupProgress())
+        self.time_observer = TimeObserver(self.machine, self.store, self.clock)
         self.installer = SimpleNamespace(progress=None)
         self.greetings = SimpleNamespace(is_removed=False)
         self.member_change = SimpleNamespace(build_status=lambda: None)

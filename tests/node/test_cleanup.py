@@ -160,3 +160,26 @@ def test_a_file_that_cannot_be_removed_is_reported_and_tried_again(
     errors.clear()
     wait_until_cleaned(group, index)
     assert leader.node.cleanup.progress.problem is None
+
+
+def test_a_cleanup_waits_for_room_without_stopping_writes_and_then_goes_on(group: Group) -> None:
+    plant(group)
+    reserve = group.leading().node.config.file.disk.free_min_mib << 20
+    for host in group.live():
+        host.free_bytes = reserve + 1
+    index = erase(group)
+    group.run_until(lambda: all(host.node.cleanup.progress.needs_free_bytes for host in group.live()), 30)
+    progress = group.leading().node.cleanup.progress
+    assert "waits for disk space: it needs 272 MiB free, and has 256 MiB" in str(progress.problem)
+    accepted(group.propose(group.leading().name, group.create("beacon")))
+    for host in group.live():
+        host.free_bytes = int(progress.needs_free_bytes or 0)
+    wait_until_cleaned(group, index)
+    assert group.leading().node.cleanup.progress.error is None
+
+
+def test_a_disk_that_is_low_already_lends_its_reserve_to_the_cleanup(group: Group) -> None:
+    plant(group)
+    for host in group.live():
+        host.free_bytes = 100 << 20
+    wait_until_cleaned(group, erase(group))

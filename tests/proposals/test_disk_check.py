@@ -10,6 +10,7 @@ import pytest
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import KeyValueBatch
+from swoosh.client import Key
 from swoosh.hashing import digest
 from swoosh.outcome import Answer, Code, Refused, Unavailable
 from tests.helpers.group import Group, NodeHost, accepted
@@ -157,6 +158,28 @@ def test_if_all_disks_are_full_leadership_moves_rarely_and_proposals_are_refused
     leader = group.leading()
     assert term < leader.raft.term <= term + 9, "each of three leaves at most every ten seconds"
     assert code_of(group.propose(group.others(leader)[0].name, group.create("atlas"))) is Code.DISK_LOW
+
+
+def test_low_disks_take_repairs_also_among_other_steps_and_take_everything_once_there_is_room(group: Group) -> None:
+    name = group.leading().name
+    accepted(group.propose(name, group.create("atlas")))
+    leaked = {"principal": Key.generate().principal}
+    accepted(group.propose(name, group.command(name, "IDENTITY_ADDED", {**leaked, "name": "ada", "roles": ["agent"]})))
+    for host in group.live():
+        host.free_bytes = 0
+    group.run(4.0)
+    leader = group.leading()
+    name = leader.name
+    assert leader.node.health.unready_reason is None, "no probe restarts the node, or takes it out of service"
+    revocation = group.command(name, "IDENTITY_REVOKED", leaked)
+    refused, taken = group.answers(group.ask(name, group.create("beacon"), revocation))
+    assert code_of(refused) is Code.DISK_LOW and accepted(taken)
+    for transition, inputs in ("PROJECT_CLOSED", {"reason": "too large"}), ("PROJECT_ERASED", {}):
+        accepted(group.propose(name, group.command(name, transition, inputs, "atlas")))
+    for host in group.live():
+        host.free_bytes = 1 << 40
+    group.run(1.0)
+    accepted(group.propose(name, group.create("beacon")))
 
 
 # --- gone -------------------------------------------------------------------------------------------------------------

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import random
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from cluster.storage import layout, purge
 from cluster.storage.history import History
-from cluster.storage.kv import Family, KeyValueBatch, RocksKeyValue
+from cluster.storage.kv import MANIFEST_REPLACEMENT_BYTES, Family, KeyValueBatch, RocksKeyValue
 from cluster.storage.purge import DirectoryPurger, mark_set_aside
 from tests.helpers.planted import PLANTED, files_with_it
 
@@ -36,7 +38,7 @@ class Node:
         self.kv.write(batch, sync=False)
 
     async def purge(self, *projects: str) -> None:
-        await self.purger.compact(projects)
+        await self.purger.compact(projects, lambda size: None)
         assert not await self.purger.has_obsolete_files()
         await self.purger.remove_leftovers(ERASED_AT, ERASED_AT)
 
@@ -113,7 +115,7 @@ async def test_a_file_that_an_iterator_reads_is_waited_for(node: Node) -> None:
     reading = node.kv.iterate(Family.PROJECT)
     next(reading)
     node.delete(Family.PROJECT, "atlas")
-    await node.purger.compact(["atlas"])
+    await node.purger.compact(["atlas"], lambda size: None)
     assert await node.purger.has_obsolete_files()
     del reading
     assert not await node.purger.has_obsolete_files()
@@ -137,3 +139,34 @@ async def test_a_checkpoint_does_not_count_as_cleaned(node: Node, tmp_path: Path
     await node.purger.mark_cleaned(ERASED_AT)
     node.kv.checkpoint(tmp_path / "copy")
     assert (node.purger.read_cleaned_index(), purge.read_cleaned_marker(tmp_path / "copy")) == (ERASED_AT, 0)
+
+
+async def test_the_room_that_a_compaction_asks_for_covers_what_it_rewrites_but_not_what_is_deleted(node: Node) -> None:
+    def fill(project: str) -> None:
+        for number in range(200):
+            node.put(Family.WAL, project, str(number), random.Random(number).randbytes(2_000).hex())
+
+    async def ask(project: str) -> int:
+        asked: list[int] = []
+        node.delete(Family.WAL, project)
+        await node.purger.compact([project], asked.append)
+        return asked[0] - MANIFEST_REPLACEMENT_BYTES
+
+    fill("alone")
+    node.kv.flush()
+    assert await ask("alone") < 20_000
+    for project in ("alpha", "omega"):
+        fill(project)
+    node.put(Family.WAL, "mini", "1")
+    node.kv.flush()
+    assert await ask("mini") >= 0.9 * node.kv.size(Family.WAL).tables > 500_000
+
+
+async def test_a_compaction_stops_when_the_disk_fills_meanwhile_and_can_be_repeated(node: Node) -> None:
+    node.put(Family.WAL, "atlas", "1", PLANTED)
+    node.kv.flush()
+    node.delete(Family.WAL, "atlas")
+    with pytest.raises(OSError, match="no room"):
+        await node.purger.compact(["atlas"], Mock(side_effect=[None, None, OSError("no room")]))
+    await node.purge("atlas")
+    assert not files_with_it(node.data)

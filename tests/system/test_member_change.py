@@ -13,9 +13,12 @@ from chaos.live import LiveCluster, swoosh
 from chaos.live.tools import unpacked
 from cluster import config
 from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port
+from cluster.config.editing import set_toml_keys
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
+from tests.helpers.caller_tls import Authority
+from tests.system.conftest import create
 
 RELEASE_0_7_0 = "7f8546bf"
 
@@ -154,3 +157,61 @@ async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, t
     await restart(PACKAGE_ROOT)
     await cluster.wait_until_ready()
     assert "The members are node-1." in change(cluster, "node-1", exits=0)
+
+
+def edit_http(cluster, node, **keys):
+    file = cluster.get_node_directory(node) / "swoosh.toml"
+    file.write_text(set_toml_keys(file.read_text(), "http", keys))
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+async def test_a_new_node_that_would_not_serve_the_same_callers_stops_the_change(found, tmp_path, monkeypatch):
+    cluster, address, ours, other = found(nodes=1), free_address(), Authority(tmp_path / "a"), Authority(tmp_path / "b")
+    ours.issue(), other.issue()
+    monkeypatch.setenv("SSL_CERT_FILE", str(ours.file))
+    cluster.seal("tokens.age", "a-token-for-readers")
+    cluster.environment["node-1"] = {
+        "SWOOSH_HTTP_READ_TOKENS": "tokens.age",
+        "SWOOSH_HTTP_TLS_CERTIFICATE": str(ours.certificate),
+        "SWOOSH_HTTP_TLS_KEY": str(ours.key),
+    }
+    await started(cluster)
+    monkeypatch.setenv("SWOOSH_TOKEN", "a-token-for-readers")
+    change(cluster, f"b={address}", "--wait", 0, exits=75)
+    cluster.add_node("b", f"http://{address}")
+    cluster.start("b")
+    said = change(cluster, "b", exits=1)
+    assert "in http.read_tokens" in said and "in http.tls_certificate" in said and "--allow-difference access" in said
+
+    async def restart_with(authority):
+        cluster.kill("b")
+        edit_http(cluster, "b", tls_certificate=str(authority.certificate), tls_key=str(authority.key))
+        cluster.start("b")
+        await cluster.wait_until_up("b")
+
+    await restart_with(other)
+    allowed = ("--allow-difference", "http.read_tokens")
+    assert "its certificate is not trusted" in change(cluster, "b", *allowed, exits=1)
+    assert (await cluster.fetch_status_report("node-1"))["member_change"]["stage"] == "catching_up"
+    await restart_with(ours)
+    assert "you should change: http.read_tokens, http.tls_key" in change(cluster, "b", *allowed, exits=0)
+
+
+@pytest.mark.extended
+async def test_an_erasure_is_not_done_before_a_joining_node_is(found):
+    cluster, addresses = await started(found(nodes=1)), {"a": free_address(), "b": free_address()}
+    await create(cluster, "atlas")
+    change(cluster, "node-1", *(f"{name}={address}" for name, address in addresses.items()), "--wait", 0, exits=75)
+    assert (
+        cluster.run_cluster_command("close-project", "atlas", "--reason", "done", "--yes", key="operator").returncode
+        == 0
+    )
+    done = cluster.run_cluster_command("erase", "atlas", "--yes")
+    assert done.returncode == 75 and "a, b may still hold the data" in done.stderr
+    for name, address in addresses.items():
+        cluster.add_node(name, f"http://{address}")
+        cluster.start(name)
+    await cluster.wait_for(
+        "all nodes to be done", lambda: cluster.run_cluster_command("erase", "atlas").returncode == 0
+    )

@@ -110,3 +110,29 @@ async def test_a_restored_cluster_continues_the_archive_from_its_backup(found, t
     seq = await add_finished_tasks(restored, "new")
     await removed(restored, seq)
     assert "and 2 tasks" in await assert_whole(restored, archive, seq)
+
+
+@pytest.mark.extended
+async def test_a_cluster_that_is_restored_with_a_later_clock_removes_nothing_until_an_admin_accepts(found, tmp_path):
+    cluster = await started(found(nodes=1), tmp_path)
+    await create(cluster, PROJECT)
+    seq = await add_finished_tasks(cluster, "parser")
+    assert (await command(cluster, "retention", "set", "30d", "--no-archive", "--yes")).exit_code == 0
+    assert "nothing to accept" in (await command(cluster, "retention", "accept")).output
+    cluster.stop("node-1")
+    (tmp_path / "offset").write_text(str(40 * 86_400_000))
+    restored = found("--from-store", str(cluster.get_node_directory("node-1")), nodes=1)
+    restored.start(environment={"SWOOSH_CLOCK_OFFSET_FILE": str(tmp_path / "offset")})
+    await restored.wait_until_ready()
+
+    async def is_held():
+        return "swoosh retention accept" in (await command(restored, "status", key="")).output
+
+    await restored.wait_for("a report of the gap", is_held)
+    assert (await logged(restored))[0][0] == 1
+    assert "no gap begins at" in (await command(restored, "retention", "accept", "--yes", "2020-01-01")).output
+    blind = await command(restored, "retention", "accept", "--yes")
+    assert blind.exit_code == 1 and (await logged(restored))[0][0] == 1
+    done = await command(restored, "retention", "accept", "--yes", *blind.output.rpartition("--yes")[2].split())
+    assert done.exit_code == 0, done.output
+    await removed(restored, seq)

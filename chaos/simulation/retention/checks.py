@@ -34,7 +34,10 @@ REMOVED_RECORDS, ARCHIVED_RECORDS, REMOVED_TASKS = "removed records", "archived 
 ERASED_TEXTS = "erased projects in which the planted text was found before"
 REPEATED, USED_AGAIN = "retries within a period", "keys used again after their period"
 REPLAYED = "replays from a snapshot across a removal"
+REMOVED_AFTER_JUMP = "records and tasks that have lived through a jump of all clocks, and left"
 EXPECTED = (REMOVED_RECORDS, ARCHIVED_RECORDS, REMOVED_TASKS, ERASED_TEXTS, REPEATED, USED_AGAIN, REPLAYED)
+ROUNDING_MS = 10
+"""Nodes count time in whole milliseconds, and round at each observation."""
 _FINISHING = frozenset({"TASK_MERGED", "TASK_DROPPED", "TASK_REOPENED", "TARGET_RESET"})
 """The steps of simulated callers after which a task may be finished."""
 
@@ -53,6 +56,7 @@ class RetentionChecks:
         self._policies: dict[str, RetentionPolicy] = {}
         self._finished_ms: dict[tuple[str, str], int] = {}
         self._erased: set[str] = set()
+        self._accepted_gaps: set[tuple[int, int]] = set()
         self._snapshots: dict[int, KeyValue] = {}
         """Snapshots that were the newest of their node when something was removed."""
 
@@ -64,6 +68,10 @@ class RetentionChecks:
         """The records that a project's state rests on, removed or not."""
         records = [record for record, _ in self._records[project]]
         return records[max((record.seq for record in records if record.transition_name == ERASED), default=0) :]
+
+    def has_record(self, project: str, key: str) -> bool:
+        """Whether a step with this idempotency key was ever applied."""
+        return any(record.idem_key == key for record, _ in self._records[project])
 
     def is_anything_overdue(self, now_ms: int) -> bool:
         """Whether a record is kept whose period was over at that time. An idle project keeps its last removals."""
@@ -83,6 +91,7 @@ class RetentionChecks:
 
     def on_entry(self, process: NodeProcess, applied: Applied) -> None:
         """Check an entry that no node had applied before."""
+        self._accepted_gaps.update(process.node.machine.registry.cluster.settings.accepted_gaps or ())
         for record, data in applied.records:
             self._add(record, data)
             self._follow(process.host, record)
@@ -160,6 +169,13 @@ class RetentionChecks:
         period_ms, age_ms = self._policy(step.project).period_ms, _stamp_ms(step) - since_ms
         if not period_ms or age_ms < period_ms:
             self._broken("removed early", f"{what} left after {age_ms} ms; the period is {period_ms or 'for ever'}")
+        true_ms = self._context.true_ms(_stamp_ms(step)) - self._context.true_ms(since_ms)
+        accepted_ms = sum(end - max(start, since_ms) for start, end in self._accepted_gaps if end > since_ms)
+        if true_ms + accepted_ms < period_ms - period_ms // 10 - ROUNDING_MS:
+            really = f"really after {true_ms} ms, and an admin has accepted {accepted_ms} ms"
+            self._broken("removed early", f"{what} left {really}; the period is {period_ms}")
+        if true_ms < age_ms:
+            self.counts[REMOVED_AFTER_JUMP] += 1
 
     # --- when it is over ----------------------------------------------------------------------------------------------
 

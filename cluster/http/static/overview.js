@@ -30,11 +30,11 @@ export function showVerdict(status, summary) {
   say("#summary", summary);
 }
 
-export function showMembers({ members, checkpoint }) {
+export function showMembers({ members, joining = [], checkpoint }) {
   render(find("#members tbody"), members.map(memberRow));
   const troubles = members.filter((member) => member.trouble).map((member) => `${member.id}: ${member.trouble}`);
   const agreed = checkpoint && `${checkpoint.nodes.length} of ${members.length} nodes agreed on the state at entry `;
-  const areSame = members.every((member) => member.agrees);
+  const areSame = [...members, ...joining].every((member) => member.agrees);
   const state = areSame ? "All nodes have the same state." : agreed ? agreed + checkpoint.index.toLocaleString() : "";
   say("#agreement", [...troubles, state].join("\n"));
 }

@@ -1,0 +1,65 @@
+"""Finds what an operator's cluster does by design, and what would make a correct history look wrong.
+
+The checker needs every record and idempotency key of a run, and one set of nodes. A run without them is invalid.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeVar
+
+import msgspec
+
+from cluster.chaos.faults import RunAborted
+from cluster.chaos.nodes import ObservedCluster
+from cluster.chaos.plan import Plan
+from swoosh.client import Client
+from swoosh.hlc import duration_text
+from swoosh.proposal import CLUSTER
+from swoosh.state import LedgerHorizonsRegion, MembersRegion, RetentionRegion, SettingsRegion
+
+R = TypeVar("R")
+_ADVICE = "set a longer one for the time of the run, with `swoosh retention set`"
+
+
+async def check_before_run(cluster: ObservedCluster, plan: Plan) -> None:
+    """Raise Aborted if it is certain that the run could not be judged, so that no fault is caused in vain."""
+    planned_ms = 1000 * sum((step.after + step.hold) * step.times for step in plan.steps)
+    async with Client(cluster.endpoints, token=cluster.token) as client:
+        policy = (await _read_region(client, CLUSTER, SettingsRegion)).retention
+        if policy and policy.period_ms <= planned_ms:
+            raise RunAborted(
+                f"no fault was caused, because the retention period of {duration_text(policy.period_ms)} is shorter "
+                f"than the run, whose records and keys the check needs; {_ADVICE}"
+            )
+        await _check_members(client, cluster)
+
+
+async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> None:
+    """Raise Aborted if the history cannot be judged. Call this after the records have been read."""
+    async with Client(cluster.endpoints, token=cluster.token) as client:
+        horizons = (await _read_region(client, CLUSTER, LedgerHorizonsRegion)).horizons
+        for project in projects:
+            retention = await _read_region(client, project, RetentionRegion)
+            if retention.erasure or project in horizons:
+                raise RunAborted(f"the history was not checked, because an admin has erased or pruned {project}")
+            if retention.removed:
+                raise RunAborted(
+                    f"the history was not checked, because records of {project} have left after their retention "
+                    f"period; {_ADVICE}"
+                )
+        await _check_members(client, cluster)
+
+
+async def _check_members(client: Client, cluster: ObservedCluster) -> None:
+    members = await _read_region(client, CLUSTER, MembersRegion)
+    if members.change or members.nodes.keys() != cluster.nodes.keys():
+        raise RunAborted(
+            "a run cannot be judged while the members change; finish or cancel `swoosh member change` first"
+        )
+
+
+async def _read_region(client: Client, project: str, kind: type[R]) -> R:
+    """Read a region from any node's own copy, which works without a leader too."""
+    state = await client.state(project, projection=[kind.__name__], consistency="local")
+    return msgspec.convert(state.projection.get(kind.__name__, {}) if state else {}, kind)
