@@ -75,7 +75,8 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
-	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
+	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
+	  'make sim-operations SEEDS=30' 'make sim-operations-mutants'
 
 ##@ More checks and tests
 
@@ -187,6 +188,14 @@ sim-members: $(STAMP) ## Simulate changes of members under all faults (FROM= SEE
 .PHONY: sim-members-mutants
 sim-members-mutants: $(STAMP) ## Check that the directed tests find a planted bug in each rule for changing members
 	@$(BIN)/python -m chaos.simulation --members mutants --seeds 0
+
+.PHONY: sim-operations
+sim-operations: $(STAMP) ## Simulate wrong clocks and low disks with retention and changes of members (FROM= SEEDS= NODES=)
+	@$(BIN)/python -m chaos.simulation --operations seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
+
+.PHONY: sim-operations-mutants
+sim-operations-mutants: $(STAMP) ## Check that this simulation finds planted bugs in the age of records and the disk's reserve
+	@$(BIN)/python -m chaos.simulation --operations mutants
 
 .PHONY: sim-agents
 sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)

@@ -8,10 +8,10 @@
     hours [--hours 10]                                  does a node hold more and more as time passes?
 
 With `--agents` before the command, workers, reviewers and mergers run on the nodes. With `--members`, an
-operator changes the members. Neither goes with `hours`.
+operator changes the members. With `--operations`, all clocks also jump and all disks run low. None goes with `hours`.
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl. The files of
-`--agents` begin with agent-, those of `--members` with member-.
+`--agents` begin with agent-, those of `--members` with member-, those of `--operations` with operation-.
 
 Exit status 0: nothing was found; 1: a promise was broken; 3: the runs put nothing to the test.
 """
@@ -35,7 +35,7 @@ from chaos.simulation.many import run_all
 from chaos.simulation.mutants import VARIABLE, Mutant
 from chaos.simulation.plan import Plan
 from chaos.simulation.shrink import shrink
-from chaos.simulation.subjects import AGENTS, MEMBERS, NODES, Subject, plant
+from chaos.simulation.subjects import AGENTS, MEMBERS, NODES, OPERATIONS, Subject, plant
 
 SEEDS_OF_A_DIRECTED_MUTANT = 8
 """The number of seeds to try before the directed test."""
@@ -47,9 +47,9 @@ def main(arguments: list[str]) -> int:
     """Parse and go."""
     parser = argparse.ArgumentParser(prog="python -m chaos.simulation", allow_abbrev=False)
     subjects = parser.add_mutually_exclusive_group()
-    for each in (AGENTS, MEMBERS):
+    for each in (AGENTS, MEMBERS, OPERATIONS):
         subjects.add_argument(each.flag, action="store_true")
-    subject = next((each for each in (AGENTS, MEMBERS) if each.flag in arguments), NODES)
+    subject = next((each for each in (AGENTS, MEMBERS, OPERATIONS) if each.flag in arguments), NODES)
     commands = parser.add_subparsers(dest="command", required=True)
     many = commands.add_parser("seeds")
     many.add_argument("--from", dest="first", type=int, default=0)

@@ -1,4 +1,4 @@
-"""What can be simulated: nodes with their callers, changes of their members, and agents on those nodes."""
+"""What can be simulated: nodes with their callers, changes of their members, wrong clocks and low disks, and agents."""
 
 from __future__ import annotations
 
@@ -18,6 +18,9 @@ from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 from chaos.simulation.members import mutants as member_mutants
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members import run as member_run
+from chaos.simulation.operations import mutants as operation_mutants
+from chaos.simulation.operations import plan as operation_plan
+from chaos.simulation.operations import run as operation_run
 from chaos.simulation.retention import checks as retention_checks
 from chaos.simulation.retention import mutants as retention_mutants
 from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
@@ -46,8 +49,16 @@ _OF_AGENTS = (
 )
 AGENTS = Subject("--agents", "agent-", agent_plan.make, forge_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 MEMBERS = Subject("--members", "member-", member_plan.make, member_run.run, member_mutants.MUTANTS, member_run.EXPECTED)
+OPERATIONS = Subject(
+    "--operations",
+    "operation-",
+    operation_plan.make,
+    operation_run.run,
+    operation_mutants.MUTANTS,
+    operation_run.EXPECTED,
+)
 
 
 def plant(name: str) -> None:
     """Put a bug of any kind into this process, for good."""
-    {**NODES.mutants, **AGENTS.mutants, **MEMBERS.mutants}[name].plant()
+    {**NODES.mutants, **AGENTS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}[name].plant()

@@ -1,0 +1,66 @@
+"""Bugs with wrong clocks and low disks, planted on purpose. chaos/simulation/mutants.py says how they are used."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from chaos.simulation.mutants import Mutant, wrap
+from cluster.proposals import disk_check
+from cluster.proposals.disk_check import DiskMonitor
+from cluster.providers.time_observer import TimeObserver
+from swoosh import observed_time
+from swoosh.entry import ProposalItem
+
+
+def _trust_the_clock_at_boot() -> None:
+    def make(original: Any) -> Any:
+        def start(self: Any, machine: Any, store: Any, clock: Any) -> None:
+            original(self, machine, store, clock)
+            if store.observed_time is not None:
+                self._since -= (clock.wall_us() // 1000 - store.observed_time.until_ms) / 1000
+
+        return start
+
+    wrap(TimeObserver, "__init__", make)
+
+
+def _tolerate_each_short_gap() -> None:
+    def make(original: Any) -> Any:
+        def find_expiry(observed: Any, period_ms: int) -> Any:
+            long_gaps = tuple(gap for gap in observed.gaps if gap.length_ms > period_ms // 10)
+            return original(observed._replace(gaps=long_gaps), period_ms)
+
+        return find_expiry
+
+    wrap(observed_time, "find_expiry", make)
+
+
+def _refuse_changes_of_members() -> None:
+    def make(original: Any) -> Any:
+        def is_repair(item: Any, chart: Any) -> bool:
+            return original(item, chart) and not (isinstance(item, ProposalItem) and b"MEMBER_CHANGE" in item.sent)
+
+        return is_repair
+
+    wrap(disk_check, "is_repair", make)
+
+
+def _wait_for_members_with_low_disks() -> None:
+    slowness: Any = vars(DiskMonitor)["slowness"]
+    DiskMonitor.slowness = property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))  # type: ignore[method-assign, assignment]
+
+
+MUTANTS: dict[str, Mutant] = {
+    "trust-the-clock-at-boot": Mutant(
+        "a node takes the time before its start for observed", _trust_the_clock_at_boot, kind="removed early", seed=0
+    ),
+    "tolerate-each-short-gap": Mutant(
+        "short gaps add up to more than a tenth of the period", _tolerate_each_short_gap, kind="removed early", seed=0
+    ),
+    "refuse-changes-of-members": Mutant(
+        "low disks refuse the move to larger ones", _refuse_changes_of_members, kind="not repaired", seed=0
+    ),
+    "wait-for-members-with-low-disks": Mutant(
+        "a staying member's low disk holds up the seal", _wait_for_members_with_low_disks, kind="not repaired", seed=0
+    ),
+}

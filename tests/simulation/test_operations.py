@@ -1,0 +1,15 @@
+"""The simulation of wrong clocks and low disks holds, and its planted bugs are found."""
+
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = [pytest.mark.system, pytest.mark.extended, pytest.mark.timeout(600)]
+
+
+@pytest.mark.parametrize("words", ["again 0", "again 9", "mutants --seeds 0 --jobs 1"])
+def test_the_simulation_passes(words):
+    command = [sys.executable, "-m", "chaos.simulation", "--operations", *words.split()]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
