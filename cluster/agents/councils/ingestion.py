@@ -17,7 +17,7 @@ from swoosh.client import State
 from swoosh.guards import is_finding_released
 from swoosh.state import IngestionRegion, Policy
 
-REGIONS = ("IngestionRegion", "Policy")
+REGIONS = ("Ingestion", "Policy")
 """The regions that ``prepare_ingestion_step`` reads."""
 
 
@@ -30,7 +30,7 @@ class IngestionStep(NamedTuple):
 
 async def prepare_ingestion_step(state: State, content: ProjectContent, newest: str) -> IngestionStep:
     """Return the next step toward pinning the source ``newest``. A version that is being built is finished first."""
-    ingestion = msgspec.convert(state.projection["IngestionRegion"], IngestionRegion)
+    ingestion = msgspec.convert(state.projection["Ingestion"], IngestionRegion)
     if ingestion.phase == "DISCOVER":
         return IngestionStep("INGESTION_SOURCES_RESOLVED", {"sources": [newest]})
     if ingestion.phase == "READY":
