@@ -70,7 +70,7 @@ def test_a_brief_becomes_merged_work_once_its_plan_is_accepted(ada, tmp_path):
     until("both merges", lambda: list(ada.states().values()).count("MERGED") == 2, ada)
     running.interrupt()
 
-    assert "Tasks: 2 merged; 1 goal planned." in running.said()
+    assert "Tasks: 2 merged; 1 goal planned." in running.read_log()
     workers = {task: agent.rpartition("-")[0] for agent, task in runs(tmp_path) if "review" not in agent}
     assert workers == {goal: "architect", "greet": "developer", "try": "tester"}
     assert len(runs(tmp_path)) == 5, "as on a board without a council: one plan, two attempts and two reviews"
