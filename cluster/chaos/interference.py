@@ -26,7 +26,7 @@ async def check_before_run(cluster: ObservedCluster, plan: Plan) -> None:
     """Raise Aborted if it is certain that the run could not be judged, so that no fault is caused in vain."""
     planned_ms = 1000 * sum((step.after + step.hold) * step.times for step in plan.steps)
     async with Client(cluster.endpoints, token=cluster.token) as client:
-        policy = (await _read_region(client, CLUSTER, SettingsRegion)).retention
+        policy = (await _read_region(client, CLUSTER, "Settings", SettingsRegion)).retention
         if policy and policy.period_ms <= planned_ms:
             raise RunAborted(
                 f"no fault was caused, because the retention period of {duration_text(policy.period_ms)} is shorter "
@@ -40,7 +40,7 @@ async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> 
     async with Client(cluster.endpoints, token=cluster.token) as client:
         horizons = (await _read_region(client, CLUSTER, LedgerHorizonsRegion)).horizons
         for project in projects:
-            retention = await _read_region(client, project, RetentionRegion)
+            retention = await _read_region(client, project, "Retention", RetentionRegion)
             if retention.erasure or project in horizons:
                 raise RunAborted(f"the history was not checked, because an admin has erased or pruned {project}")
             if retention.removed:
@@ -52,14 +52,14 @@ async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> 
 
 
 async def _check_members(client: Client, cluster: ObservedCluster) -> None:
-    members = await _read_region(client, CLUSTER, MembersRegion)
+    members = await _read_region(client, CLUSTER, "Members", MembersRegion)
     if members.change or members.nodes.keys() != cluster.nodes.keys():
         raise RunAborted(
             "a run cannot be judged while the members change; finish or cancel `swoosh member change` first"
         )
 
 
-async def _read_region(client: Client, project: str, kind: type[R]) -> R:
+async def _read_region(client: Client, project: str, name: str, kind: type[R]) -> R:
     """Read a region from any node's own copy, which works without a leader too."""
-    state = await client.state(project, projection=[kind.__name__], consistency="local")
-    return msgspec.convert(state.projection.get(kind.__name__, {}) if state else {}, kind)
+    state = await client.state(project, projection=[name], consistency="local")
+    return msgspec.convert(state.projection.get(name, {}) if state else {}, kind)
