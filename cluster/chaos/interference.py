@@ -38,7 +38,7 @@ async def check_before_run(cluster: ObservedCluster, plan: Plan) -> None:
 async def check_after_run(cluster: ObservedCluster, projects: Sequence[str]) -> None:
     """Raise Aborted if the history cannot be judged. Call this after the records have been read."""
     async with Client(cluster.endpoints, token=cluster.token) as client:
-        horizons = (await _read_region(client, CLUSTER, LedgerHorizonsRegion)).horizons
+        horizons = (await _read_region(client, CLUSTER, "Ledgers", LedgerHorizonsRegion)).horizons
         for project in projects:
             retention = await _read_region(client, project, "Retention", RetentionRegion)
             if retention.erasure or project in horizons:
