@@ -365,7 +365,7 @@ test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, 
 .PHONY: agent-tools
 agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)
 	@for name in $(filter-out codex,$(AGENTS)); do $(NPM_INSTALL) $(TOOLS)/$$name $$($(BIN)/python -c \
-	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
+	  "from cluster.agents.adapters.registry import ADAPTERS_BY_NAME; print(ADAPTERS_BY_NAME['$$name'].package)") || exit 1; done
 
 .PHONY: gitea
 gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba

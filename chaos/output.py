@@ -43,5 +43,5 @@ def tell(result: ChaosResult, pictures: str = "", more: str = "", *, again: Path
     file.write_text(render_html_report(result, pictures, more), encoding="utf-8")
     for line in format_terminal_summary(result):
         print(f"  {line}")
-    print(f"{result.plan.name}: {result.verdict.name}; report in {file}")
-    return result.verdict
+    print(f"{result.plan.name}: {result.ending.name}; report in {file}")
+    return result.ending

@@ -135,7 +135,7 @@ def chaos(
     except (RunAborted, InvalidChaosPlan, ExpectationFailed, ClientError, OSError, ValueError) as error:
         exit_with_error(str(error), RunVerdict.INVALID)
     _report_result(result, page, output)
-    raise click.exceptions.Exit(result.verdict)
+    raise click.exceptions.Exit(result.ending)
 
 
 def _load_and_check_plan(file: Path | None, possible: Collection[FaultKind]) -> Plan:

@@ -32,7 +32,7 @@ svg text { font: 11px system-ui, sans-serif; fill: #444 } svg { display: block; 
 
 def format_terminal_summary(result: ChaosResult) -> Iterator[str]:
     """Yield the verdict and the main figures as lines for a terminal."""
-    name, _, explanation = VERDICT_STYLES[result.verdict]
+    name, _, explanation = VERDICT_STYLES[result.ending]
     yield f"Verdict:  {name}. {explanation}"
     reasons = (*result.wrong, *result.thin, *(f"skipped: {why}" for why in result.skipped))
     yield from (indent(reason, "  ") for reason in reasons)
@@ -54,7 +54,7 @@ def render_html_report(result: ChaosResult, pictures: str = "", more: str = "") 
 
     ``pictures`` is HTML that goes below the timeline, and ``more`` is HTML that goes at the end.
     """
-    name, colour, explanation = VERDICT_STYLES[result.verdict]
+    name, colour, explanation = VERDICT_STYLES[result.ending]
     parts = [
         f"<!doctype html><meta charset=utf-8><title>{_escape(result.plan.name)}: "
         f"{name}</title><style>{REPORT_CSS}</style>",

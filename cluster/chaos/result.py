@@ -110,7 +110,7 @@ class ChaosResult(ChaosRun, kw_only=True):
         return sorted(step.end for step in self.steps)
 
     @property
-    def verdict(self) -> RunVerdict:
+    def ending(self) -> RunVerdict:
         """Return the verdict. A broken guarantee takes precedence over too little traffic."""
         if self.wrong:
             return RunVerdict.VIOLATED
@@ -120,7 +120,7 @@ class ChaosResult(ChaosRun, kw_only=True):
         """Summarize the run for one line of JSON."""
         return {
             "plan": self.plan.name,
-            "verdict": self.verdict.name.lower(),
+            "verdict": self.ending.name.lower(),
             "seed": self.seed,
             "machine": self.machine,
             "network": self.network,

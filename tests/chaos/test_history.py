@@ -180,7 +180,7 @@ def test_a_kept_run_is_judged_by_its_files_alone(chain: bytes, tmp_path: Path) -
         faults=[InjectedFault(FaultKind.KILL, nodes[:1], 2.5, 2.9)],
     )  # fmt: skip
     (tmp_path / RUN).write_bytes(msgspec.json.encode(run))
-    assert judged_again(tmp_path).verdict is RunVerdict.HELD
+    assert judged_again(tmp_path).ending is RunVerdict.HELD
     with (tmp_path / HISTORY).open("ab") as file:
         file.write(msgspec.json.encode(replace(attempt(honest(chain), 2), key="vanished")) + b"\n")
     command = build_python_command("chaos", "judge", tmp_path)

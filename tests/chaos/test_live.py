@@ -255,12 +255,14 @@ async def test_a_node_may_serve_before_it_finds_its_damage(
     monkeypatch: pytest.MonkeyPatch, file: StoreFileKind, code: int | None, exits: dict[str, str], is_replaced: bool
 ) -> None:
     monkeypatch.setattr("chaos.live.disk.flip", Mock())
-    cluster = Mock(nodes=NODES, running=NODES[:2], ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock())
+    cluster = Mock(
+        nodes=NODES, running=NODES[:2], wait_until_ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock()
+    )
     cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
     cluster.exit_code.return_value = None
     breaker = nemesis.Nemesis(cluster, Mock())
     fault = await breaker.cause(FaultStep(do=FaultKind.FLIP, to=FaultTarget.FOLLOWER, file=file))
-    cluster.exit_code.return_value, cluster.ended = code, AsyncMock(return_value=code)
+    cluster.exit_code.return_value, cluster.wait_for_exit = code, AsyncMock(return_value=code)
     await breaker.end(fault)
     assert (fault.exits, fault.wrong) == (exits, "")
     assert ("--rejoin" in cluster.start.call_args.kwargs.get("options", ())) == is_replaced
@@ -279,7 +281,9 @@ async def test_a_node_with_few_files_cannot_reuse_a_descriptor_that_it_has_close
     pipe = subprocess.PIPE
     node = await asyncio.create_subprocess_exec(sys.executable, "-c", OPENS_AGAIN, stdin=pipe, stdout=pipe, stderr=pipe)
     assert node.stdout and await node.stdout.readline()
-    cluster = Mock(nodes=NODES, running=NODES, ready=AsyncMock(return_value="node-1"), pid=lambda _: node.pid)
+    cluster = Mock(
+        nodes=NODES, running=NODES, wait_until_ready=AsyncMock(return_value="node-1"), pid=lambda _: node.pid
+    )
     await nemesis.Nemesis(cluster, Mock()).cause(FaultStep(do=FaultKind.FEW_FILES, to=FaultTarget.LEADER))
     _, said = await node.communicate(b"\n")
     assert b"Too many open files" in said
@@ -475,7 +479,7 @@ def test_the_picture_of_a_long_run_stays_readable(run: ChaosResult, hours: float
 def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: ChaosResult) -> None:
     thin, wrong = ["reads: 0, at least 20 are needed"], ["p: acknowledged and lost: k"]
     runs = [run, replace(run, thin=thin), replace(run, thin=thin, wrong=wrong)]
-    assert [int(each.verdict) for each in runs] == [0, 3, 1]
+    assert [int(each.ending) for each in runs] == [0, 3, 1]
     assert "proves nothing" in report.render_html_report(runs[1]) and wrong[0] in report.render_html_report(runs[2])
     line = json.loads(json.dumps(run.build_summary()))
     assert (line["verdict"], line["ops_per_s"], line["gap_s"]["p50"], line["latency_ms"]["p99"]) == (

@@ -347,7 +347,7 @@ async def test_callers_go_on_while_a_store_is_copied_or_deleted(
         monkeypatch.setattr(disk, work, lambda *_: threads.add(threading.current_thread()))
     nodes = ["node-1", "node-2", "node-3"]
     cluster = Mock(LiveCluster, directory=tmp_path, nodes=nodes, running=nodes)
-    cluster.ended.return_value = ExitCode.DISK
+    cluster.wait_for_exit.return_value = ExitCode.DISK
     await Nemesis(cluster).run_step_once(FaultStep(do=do, to=FaultTarget.ANY, hold=0.0))
     assert threads and threading.current_thread() not in threads
 

@@ -54,7 +54,8 @@ def test_a_window_is_checked_to_the_millisecond(step, allowed_ms):
 
 
 def test_every_step_that_has_a_window_is_checked():
-    assert set(PARTS) == {name for name, step in the_chart().project.transitions.items() if step.window}
+    windowed = {name for name, step in the_chart().project.transitions.items() if step.window}
+    assert set(PARTS) == {name for name in windowed if not name.startswith("CYCLE_")}, "WHOOSH's agents have no board"
 
 
 @pytest.mark.parametrize(

@@ -215,7 +215,7 @@ class Slow:
     def __init__(self, node):
         self._client, self.requests = sdk(node, "op"), asyncio.Queue()
 
-    async def _read(self, *arguments):
+    async def _read_and_observe_hlc(self, *arguments):
         answer, sent = await self._client._read_and_observe_hlc(*arguments), asyncio.get_running_loop().create_future()
         self.requests.put_nowait(sent)
         await sent

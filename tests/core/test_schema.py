@@ -30,9 +30,9 @@ def test_an_unset_member_is_in_no_hash_and_in_no_answer(now: type[Any], later: t
     assert state.compute_region_hash(later(phase="X")) == state.compute_region_hash(now(phase="X"))
     assert state.compute_region_hash(later(phase="X", ticket="t")) != state.compute_region_hash(now(phase="X"))
     assert describe_type_shape(later) == describe_type_shape(now)
-    name = now.__name__.lower()
-    both = [msgspec.structs.replace(ProjectRegions(), **{name: kind(phase="X")}) for kind in (now, later)]
-    answers = {b"".join(state.iter_region_json_chunks(regions, now.__name__)) for regions in both}
+    title = now.__name__.removesuffix("Region")
+    both = [msgspec.structs.replace(ProjectRegions(), **{title.lower(): kind(phase="X")}) for kind in (now, later)]
+    answers = {b"".join(state.iter_region_json_chunks(regions, title)) for regions in both}
     assert len(answers) == 1
 
 

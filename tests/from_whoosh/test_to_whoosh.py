@@ -96,7 +96,7 @@ def replacing(url: str, **routes: str) -> Desk:
 
 async def copies(desk: Desk) -> list[MirroredEvent]:
     """What was offered to the comparison since it was asked last."""
-    return list((await desk.plugins[0].mirror.translated()).events)
+    return list((await desk.plugins[0].mirror.drain_queue()).events)
 
 
 async def created(ask: Caller) -> str:

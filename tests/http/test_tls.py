@@ -82,7 +82,7 @@ async def test_plain_http_can_be_refused_with_advice(authority, plain_http, stat
         assert got == status and (b"use https://" in body) == (status == 400)
         async with connection(listener, authority.context()) as stream:
             assert (await ask(stream, LIVE))[0] == 200
-        assert type(listener._create_plaintext_protocol("192.0.2.7")).__name__ == "_NeedsTls"
+        assert type(listener._create_plaintext_protocol("192.0.2.7")).__name__ == "_TlsRequiredProtocol"
 
 
 @on_both_loops
@@ -123,7 +123,7 @@ async def test_a_renewal_reaches_new_connections_and_keeps_open_ones(authority):
     before = certificate.expires_at
     async with port_of(Desk(), certificate=certificate) as listener, connection(listener, authority.context()) as old:
         renewed = authority.issue(ends=200, key=rsa.generate_private_key(65537, 2048))
-        certificate.watch.look()
+        certificate.watch.reload_if_changed()
         assert await shown(listener, authority) == renewed, "also with another kind of key"
         assert (await ask(old, LIVE))[0] == 200
     assert (certificate.expires_at - before) // 86_400 == 110
@@ -151,10 +151,10 @@ async def test_a_bad_renewal_keeps_the_old_certificate_until_it_is_corrected(aut
     async with port_of(Desk(), certificate=certificate) as listener:
         before = await shown(listener, authority)
         spoil(authority)
-        certificate.watch.look()
+        certificate.watch.reload_if_changed()
         assert reason in certificate.watch.reload_problem and await shown(listener, authority) == before
         corrected = authority.issue()
-        certificate.watch.look()
+        certificate.watch.reload_if_changed()
         assert certificate.watch.reload_problem is None and await shown(listener, authority) == corrected
 
 

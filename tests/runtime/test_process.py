@@ -17,8 +17,8 @@ from cluster.runtime.process import throttle_cpu_usage
 
 HELPER = """
 import time
-from cluster.runtime.system import end_with_parent
-end_with_parent()
+from cluster.runtime.system import exit_when_parent_dies
+exit_when_parent_dies()
 print("works", flush=True)
 time.sleep(90)
 """

@@ -78,9 +78,9 @@ async def test_a_task_rests_until_the_bell_rings_or_its_time_is_over() -> None:
 
 def test_a_fatal_fault_ends_the_process_with_its_code_and_one_line_of_json() -> None:
     program = """
-from cluster.runtime.exits import ExitCode, fatal
+from cluster.runtime.exits import ExitCode, exit_fatally
 try:
-    fatal(ExitCode.DAMAGED, "the store is damaged", index=7, path=object)
+    exit_fatally(ExitCode.DAMAGED, "the store is damaged", index=7, path=object)
 finally:
     print("no clean-up runs")
 """
@@ -104,8 +104,8 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
-exits.set_redaction(Scanner(BUILT_IN).redact)
-exits.fatal(ExitCode.BUG, "a task failed", error=ValueError("Bearer " + "A1b2C3d4E5" * 3))
+exits.set_last_line_redactor(Scanner(BUILT_IN).redact)
+exits.exit_fatally(ExitCode.BUG, "a task failed", error=ValueError("Bearer " + "A1b2C3d4E5" * 3))
 """
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert json.loads(ended.stderr)["error"] == "Bearer [REDACTED]" and ended.returncode == ExitCode.BUG
@@ -133,7 +133,7 @@ print(os.getpid(), *sys.argv[1:], flush=True)
 if "again" not in os.environ:
     os.environ["again"] = "yes"
     try:
-        exits.restart("the store was replaced", index=7)
+        exits.restart_process("the store was replaced", index=7)
     finally:
         print("no clean-up runs")
 """

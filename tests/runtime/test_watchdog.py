@@ -19,8 +19,10 @@ from cluster.runtime import watchdog
 way, script = sys.argv[1:]
 lock = os.open("lock", os.O_RDWR | os.O_CREAT)
 fcntl.flock(lock, fcntl.LOCK_EX)
-with watchdog.killing() if way == "killing" else watchdog.stopping(Path.cwd(), [lock]) as dog:
-    child = subprocess.Popen(["sh", "-c", script], start_new_session=True, env=os.environ | {watchdog.MARK: dog.mark})
+killing, stopping = watchdog.kill_child_if_parent_dies, watchdog.stop_tree_if_parent_dies
+with killing() if way == "killing" else stopping(Path.cwd(), [lock]) as dog:
+    marked = os.environ | {watchdog.WATCHDOG_MARK_VARIABLE: dog.mark}
+    child = subprocess.Popen(["sh", "-c", script], start_new_session=True, env=marked)
     if way != "untold":
         dog.watch(child.pid)
     print("started", flush=True)

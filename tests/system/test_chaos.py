@@ -50,7 +50,7 @@ async def test_a_plan_is_survived(tmp_path: Path, name: str, proxies: bool) -> N
     plan = replace(load(name), recovered_within=60.0)
     result = await conduct(plan, tmp_path, seed=SEED, proxies=proxies)
     print(json.dumps(result.build_summary(), indent=1))
-    assert result.verdict is RunVerdict.HELD, (result.wrong, result.thin)
+    assert result.ending is RunVerdict.HELD, (result.wrong, result.thin)
     assert len(result.faults) == sum(step.times for step in plan.steps) and not result.skipped
     assert {"leader", "follower"} <= {role for sample in result.samples for role in sample.roles.values()}
     assert report.render_html_report(judged_again(tmp_path)) == report.render_html_report(result)

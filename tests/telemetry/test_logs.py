@@ -133,7 +133,12 @@ def test_a_log_that_nobody_reads_does_not_hold_up_the_process(monkeypatch: pytes
 
 
 @pytest.mark.parametrize(
-    "end", ["exits.fatal(exits.ExitCode.DISK, 'the end')", "logs.finish('the end')", "log.info('the end')"]
+    "end",
+    [
+        "exits.exit_fatally(exits.ExitCode.DISK, 'the end')",
+        "logs.flush_logs_before_exit('the end')",
+        "log.info('the end')",
+    ],
 )
 def test_the_last_lines_come_out_before_the_process_ends(end: str) -> None:
     program = f"""
@@ -141,9 +146,9 @@ import sys, structlog
 from cluster.runtime import exits
 from cluster.runtime.clock import SystemClock
 from cluster.telemetry import logs
-logs.LAST_SECONDS = 60
-logs.configure(sys.stderr, SystemClock(), lambda line: (line, ()), node="n1")
-exits.set_output(logs.finish)
+logs.FINAL_FLUSH_TIMEOUT_SECONDS = 60
+logs.configure_logging(sys.stderr, SystemClock(), lambda line: (line, ()), node="n1")
+exits.set_last_line_writer(logs.flush_logs_before_exit)
 log = structlog.get_logger()
 for number in range(2_000):
     log.info("line", number=number)

@@ -19,7 +19,7 @@ async def stacks_after(team, *words):
         options=ForgeOptions(given["forge"], stacks=given["stack"]),
         connection=SimpleNamespace(address=SimpleNamespace(kind=ForgeKind.GITHUB)),
         home=SimpleNamespace(remote="origin"),
-        follow=AsyncMock(),
+        connect_if_required=AsyncMock(),
     )
     await apply_delivery_options(team.operator, use, print)
     return bool(team.world.regions.tasks.rules.delivery.stacks)

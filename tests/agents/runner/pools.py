@@ -76,7 +76,10 @@ async def running(agents):
         return read()
 
     for agent in agents:
-        agent.release, agent.connection.snapshot = asyncio.Event(), partial(counted, agent, agent.connection.snapshot)
+        agent.release, agent.connection.read_snapshot = (
+            asyncio.Event(),
+            partial(counted, agent, agent.connection.read_snapshot),
+        )
     runs = [asyncio.ensure_future(agent.run()) for agent in agents]
     try:
         yield
