@@ -24,7 +24,7 @@ with killing() if way == "killing" else stopping(Path.cwd(), [lock]) as dog:
     marked = os.environ | {watchdog.WATCHDOG_MARK_VARIABLE: dog.mark}
     child = subprocess.Popen(["sh", "-c", script], start_new_session=True, env=marked)
     if way != "untold":
-        dog.watch(child.pid)
+        dog.watch_child(child.pid)
     print("started", flush=True)
     child.wait()
 """
