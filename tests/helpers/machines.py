@@ -88,7 +88,7 @@ class Machine:
         return path.read_text() if path.exists() else ""
 
     def said(self):
-        return "\n".join(f"--- {each.log}\n{each.said()}" for each in self._programs) or self.log()
+        return "\n".join(f"--- {each.log}\n{each.read_log()}" for each in self._programs) or self.log()
 
     def close(self):
         """Kill a run in the background."""
