@@ -1,9 +1,12 @@
 """Scripted coding agents take the seats of a council, with the commands of docs/councils.md."""
 
+import asyncio
 import json
 import re
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
 
 from chaos.live import find_free_port
 from tests.docs.pages import blocks
@@ -157,3 +160,25 @@ def test_a_setup_that_fails_stops_the_council_until_a_fix_is_committed(ada, tmp_
     ada.sh("touch needed.txt && git add needed.txt && git commit -qm 'Add what the setup needs'")
     until("the merge", lambda: ada.states().get("try") == "MERGED", ada)
     assert ada.sh("swoosh log").count("ENVIRONMENT_TRIAL_RECORDED") == 2
+
+
+@pytest.mark.extended
+async def test_a_spent_budget_ends_the_cycle_and_the_user_is_notified(ada, tmp_path):
+    notifications = []
+
+    async def take(request):
+        notifications.append(await request.text())
+        return web.Response()
+
+    (ada.top / "BRIEF.md").write_text("".join(f"- [ ] Write page {n} {{#page-{n}}}\n" for n in range(6)))
+    app = web.Application()
+    app.router.add_post("/", take)
+    async with TestServer(app) as server:
+        options = f"--council --agent claude --count 1 --until-done --notify json://127.0.0.1:{server.port}/"
+        ended = await asyncio.to_thread(ada.tries, up(f"{options} --run-budget 1.1usd"))
+    assert ended.returncode == 1 and "of a budget of $1.10" in " ".join(ended.stdout.split()), ended.stdout
+    assert len(runs(tmp_path)) <= 6 and "page-0.txt" in merged_files(ada)
+    assert "swoosh up has ended" in "".join(notifications)
+
+    ada.sh(up("--agent claude --until-done"))
+    assert len([name for name in merged_files(ada) if name.startswith("page-")]) == 6

@@ -8,6 +8,7 @@ import pytest
 from tests.docs.pages import blocks
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
+from tests.helpers.pseudo_terminal import Terminal
 
 __all__ = ["machine"]
 pytestmark = [needs_gitea, pytest.mark.extended, pytest.mark.timeout(600)]
@@ -41,8 +42,9 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
 
     work = WORK.format(folder=tmp_path, plan=json.dumps(PLAN))
     everybody = admin, first, second = [machine(name, work=work) for name in ("admin", "first", "second")]
+    admin.clone(atlas.remote, atlas.remote_of("ada"))
     for each in everybody:
-        each.top.mkdir()
+        each.top.mkdir(exist_ok=True)
         each.variables["SWOOSH_ENDPOINTS"] = ",".join(cluster.endpoints)
     for name in ("admin", "operator"):
         shutil.copy(cluster.directory / "keys" / f"{name}.pem", admin.top)
@@ -62,17 +64,18 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
 
     def waiting_plan():
         listed = admin.tries(f"swoosh tasks {project} -o json")
-        return not listed.returncode and [
-            each for each in json.loads(listed.stdout)["tasks"] if each["state"] == "DONE"
-        ]
+        tasks = {} if listed.returncode else json.loads(listed.stdout)["tasks"]
+        return [name for name, task in tasks.items() if task["State"] == "DONE"]
 
     (goal,) = until("the plan", waiting_plan, *everybody)
     assert atlas.pulls() == []
-    admin.sh(f"swoosh task approve {goal['id']} {project} --key operator.pem")
+    with Terminal(admin, "review", *project.split(), "--key", "operator.pem") as review:
+        assert "Write the parser" in await review.answers("[a]ccept", "a")
+        assert await review.ends() == 0
 
     until("both pull requests", lambda: len(atlas.pulls()) == 2, *everybody)
     assert [pull["head"]["label"] for pull in atlas.pulls()] == ["swoosh/tasks/parser", "swoosh/tasks/manual"]
-    assert "in the role `lead`" in (tmp_path / f"prompt-{goal['id']}").read_text()
+    assert "in the role `lead`" in (tmp_path / f"prompt-{goal}").read_text()
     assert "> Writes the manual." in (tmp_path / "prompt-manual").read_text()
     until("both submissions", lambda: admin.sh(f"swoosh log {project}").count("CYCLE_SUBMITTED") == 2, *everybody)
     assert "issue-1" not in admin.sh(f"swoosh tasks --all {project}")

@@ -98,7 +98,10 @@ class _PresenceAnnouncer:
 
     def _compute_presence(self) -> PoolPresence:
         cooldown, now_ms = self._first.availability.cooldown, self._first.connection.now_ms
-        return decide_pool_presence(self._count_running_agents(), cooldown, self._pool.repository.shortage(), now_ms)
+        shortage, budget = self._pool.repository.shortage(), self._pool.shared.budget
+        if self._first.member and budget and (hold := budget.find_hold_reason()):
+            shortage = hold.reason  # or the cycle would wait for the member until its deadline
+        return decide_pool_presence(self._count_running_agents(), cooldown, shortage, now_ms)
 
     async def _send_announcement(self, state: PoolPresence) -> None:
         first, was_listed = self._first, self._is_listed
