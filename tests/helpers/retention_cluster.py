@@ -6,15 +6,15 @@ PROJECT = "atlas"
 
 
 async def started(cluster, archive, **environment):
-    cluster.configure(f'[archive]\npath = "{archive}"')
+    cluster.append_config_section(f'[archive]\npath = "{archive}"')
     cluster.start(environment=environment)
-    await cluster.ready()
+    await cluster.wait_until_ready()
     return cluster
 
 
 async def add_finished_tasks(cluster, *names):
     """Returns the sequence number of the last step."""
-    async with cluster.client("operator") as client:
+    async with cluster.open_client("operator") as client:
         await client.ready(PROJECT)
         board = Board(client, PROJECT)
         steps = [await board.add([{"id": name, "title": f"Write {name}"} for name in names])]
@@ -27,7 +27,7 @@ async def removed(cluster, seq):
     """Wait until every task has left, and the records up to this one."""
 
     async def has_left():
-        async with cluster.client("operator") as client:
+        async with cluster.open_client() as client:
             regions = (await client.state(PROJECT, projection=["Retention", "Tasks"])).projection
         is_past = regions["Retention"].get("Removed", {"Seq": 0})["Seq"] >= seq
         return is_past and all(task.get("Removed") for task in regions["Tasks"]["Entries"].values())

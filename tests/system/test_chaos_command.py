@@ -153,6 +153,6 @@ def test_writes_that_all_disks_have_lost_are_found(chaos, theirs):
 async def test_a_run_that_proves_nothing_is_invalid_and_not_violated_or_held(chaos, theirs):
     words = "--yes", *with_commands(theirs, kill=(KILL, START), isolate=(f"{KILL}; sleep 1; {START}", "true"))
     assert "has shown no effect of its own" in ends(chaos("{do: isolate, after: 1, for: 1}", *words), 3)
-    assert theirs.order("retention", "set", "2s", "--allow-short", "--yes").returncode == 0
+    assert theirs.run_cluster_command("retention", "set", "2s", "--allow-short", "--yes").returncode == 0
     assert "no fault was caused" in ends(chaos("{do: kill, after: 5, for: 1}", *words), 3)
     assert "have left after their retention period" in ends(chaos("{do: kill, after: 0.5, for: 1}", *words), 3)

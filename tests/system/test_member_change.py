@@ -170,7 +170,7 @@ async def test_a_new_node_that_would_not_serve_the_same_callers_stops_the_change
     cluster, address, ours, other = found(nodes=1), free_address(), Authority(tmp_path / "a"), Authority(tmp_path / "b")
     ours.issue(), other.issue()
     monkeypatch.setenv("SSL_CERT_FILE", str(ours.file))
-    cluster.seal("tokens.age", "a-token-for-readers")
+    cluster.write_sealed_file("tokens.age", "a-token-for-readers")
     cluster.environment["node-1"] = {
         "SWOOSH_HTTP_READ_TOKENS": "tokens.age",
         "SWOOSH_HTTP_TLS_CERTIFICATE": str(ours.certificate),
