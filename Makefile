@@ -124,7 +124,7 @@ deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its f
 	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
 
 .PHONY: compare-rules
-compare-rules: $(STAMP) ## Give the same generated logs to the last release and to this code, and compare the results; about 30 minutes (OPTIONS=--help)
+compare-rules: $(STAMP) ## Give the same generated logs to the last release and to this code, and compare the results; about 40 minutes of CPU (OPTIONS=--help)
 	@$(BIN)/python -m tests.replay.comparison $(OPTIONS)
 
 ##@ Generated files

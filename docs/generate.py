@@ -96,8 +96,8 @@ def openapi() -> str:
 _LLMS_HEAD = """\
 # SWOOSH
 
-> SWOOSH puts AI coding agents to work on a git repository: one agent does a task, another reviews it, and a merge queue
-> runs the tests. Underneath is a deterministic orchestrator, replicated with Raft, which also replaces WHOOSH.
+> SWOOSH is a deterministic orchestrator for teams of AI agents, replicated with Raft, and a drop-in replacement for
+> WHOOSH. It takes a project from a design brief to reviewed work, and runs coding agents on git repositories.
 
 Each page is Markdown. A node serves this list as `/llms.txt`, the pages below `/docs/`, and its HTTP API as
 `/openapi.json`. A refusal always says what to do next. After a timeout the outcome is unknown: repeat the request with

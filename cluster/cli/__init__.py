@@ -20,7 +20,51 @@ from click.shell_completion import CompletionItem
 from cluster.cli import listing, plugins
 
 _COMMAND_GROUPS = {
-    "Let agents work on a repository": {
+    "Run a cluster": {
+        "dev": "dev",
+        "init": "init",
+        "move": "move",
+        "serve": "serve",
+        "status": "inspect",
+        "health": "inspect",
+        "top": "top",
+        "leader": "leader",
+        "snapshot": "snapshot",
+        "verify": "verify",
+        "chaos": ".chaos.command",
+        "upgrade": "upgrade",
+        "keys": "keys",
+        "certs": "certs",
+        "license": "license",
+        "identity": "identity",
+        "member": "member",
+        "clock": "clock",
+        "outbox": "outbox",
+        "retention": "retention",
+        "plan-capacity": "capacity",
+    },
+    "Replace WHOOSH": {
+        "shim": "shim",
+        "hmmm": "hmmm",
+    },
+    "Inspect projects, and propose steps": {
+        "projects": "inspect",
+        "state": "inspect",
+        "log": "log",
+        "diff": "look_back",
+        "bisect": "look_back",
+        "explain": "propose",
+        "propose": "propose",
+        "transitions": "transitions",
+        "council": "council",
+        "worker": "worker",
+        "quarantine": "quarantine",
+        "close-project": "erase",
+        "erase": "erase",
+        "policy": "policy",
+        "scan": "policy",
+    },
+    "Run coding agents on a repository": {
         "up": "up",
         "plan": "plan",
         "open": "open",
@@ -46,50 +90,6 @@ _COMMAND_GROUPS = {
         "audit": "audit",
         "receipts": "receipts",
     },
-    "Inspect projects, and propose steps": {
-        "projects": "inspect",
-        "state": "inspect",
-        "log": "log",
-        "diff": "look_back",
-        "bisect": "look_back",
-        "explain": "propose",
-        "propose": "propose",
-        "transitions": "transitions",
-        "council": "council",
-        "worker": "worker",
-        "quarantine": "quarantine",
-        "close-project": "erase",
-        "erase": "erase",
-        "policy": "policy",
-        "scan": "policy",
-    },
-    "Run a cluster": {
-        "dev": "dev",
-        "init": "init",
-        "move": "move",
-        "serve": "serve",
-        "status": "inspect",
-        "health": "inspect",
-        "top": "top",
-        "leader": "leader",
-        "snapshot": "snapshot",
-        "verify": "verify",
-        "chaos": ".chaos.command",
-        "upgrade": "upgrade",
-        "keys": "keys",
-        "certs": "certs",
-        "license": "license",
-        "identity": "identity",
-        "member": "member",
-        "clock": "clock",
-        "outbox": "outbox",
-        "retention": "retention",
-        "plan-capacity": "capacity",
-    },
-    "Take over from WHOOSH": {
-        "shim": "shim",
-        "hmmm": "hmmm",
-    },
     "Develop": {
         "chart": "chart",
         "simulate": "simulate",
@@ -102,7 +102,8 @@ The module defines the command under the same name, with _ for -.
 """
 _COMMON_COMMANDS = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
-    *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status"),
+    *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status", "chaos"),
+    *("projects", "explain"),
 }
 """`--help` lists these commands and those of plugins. `--help-all` lists the others too."""
 _HELP_ALL_META_KEY = "swoosh.help_all"
@@ -165,12 +166,13 @@ def _print_full_help(ctx: click.Context, _: click.Parameter, is_given: bool) -> 
 @click.command(
     cls=_LazyCommandGroup,
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude",
+    epilog="Example: swoosh dev --sample",
 )
 @click.version_option(package_name="swoosh", prog_name="swoosh")
 @click.option(
     "--help-all", is_flag=True, expose_value=False, callback=_print_full_help, help="List all commands and exit."
 )
 def main() -> None:
-    """Put AI coding agents to work on your git repository, on one machine or on a cluster."""
+    """SWOOSH is a deterministic orchestrator for teams of AI agents, replicated with Raft, and a drop-in replacement
+    for WHOOSH. It also runs coding agents on your git repository."""
     atexit.register(gc.freeze)  # collecting the garbage of a process that ends takes a fifth of a short command

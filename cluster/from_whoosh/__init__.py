@@ -10,5 +10,5 @@ migrates any more. WHOOSH's own routes remain, in cluster/http/whoosh/. Nothing 
 agent, or delay a caller of WHOOSH.
 """
 
-TITLE = "Take over from WHOOSH"
+TITLE = "Replace WHOOSH"
 COMMANDS = ("whoosh", "shadow", "golden", "rollout")

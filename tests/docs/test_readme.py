@@ -34,7 +34,7 @@ def test_a_figure_equals_that_of_the_benchmarks(name: str, heading: str, figure:
     assert re.findall(SOURCES[name], section, re.MULTILINE) == [figure]
 
 
-def test_the_package_and_the_first_paragraph_name_both_uses() -> None:
+def test_the_package_and_the_first_paragraph_say_what_swoosh_is() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     opening = " ".join(README.split("\n\n")[1].split())
     for words in ("coding agents", "git repository", "deterministic orchestrator", "Raft", "replacement for WHOOSH"):

@@ -26,8 +26,9 @@ from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).parent / "uv"
-FIRST_SCREEN, CLUSTER, SECOND_TERMINAL = blocks(ROOT / "README.md", "sh")
-INSTALL, UP = FIRST_SCREEN.split("\n", 1)
+FIRST_SCREEN, ORCHESTRATOR, UP, SECOND_TERMINAL = blocks(ROOT / "README.md", "sh")
+DEMO = FIRST_SCREEN.splitlines()[0]
+INSTALL, CLUSTER = ORCHESTRATOR.split("\n", 1)
 TASK = "add-a-version-option"
 DEADLINE = 150.0
 
@@ -128,3 +129,12 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     dev = terminal(CLUSTER)  # beside `swoosh up`, and with its lines pasted in that repository, as a reader may do
     dev.wait_for_log_pattern(READY, DEADLINE)
     assert_pasted_lines_worked(output(terminal(f"cd ~/your-repository\n{lines_to_paste(dev.read_log())}")))
+
+
+@needs("make")
+@pytest.mark.extended
+@pytest.mark.timeout(5 * DEADLINE)
+def test_the_first_command_installs_and_runs_the_sample(home: Path, terminal: Terminal) -> None:
+    run("git", "clone", "--quiet", ROOT, home / "source")
+    demo = terminal(f"cd ~/source; unset UV_CONSTRAINT; {DEMO}")
+    demo.wait_for_log_pattern("The sample is finished: 6 tasks", 4 * DEADLINE)
