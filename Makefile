@@ -76,7 +76,7 @@ test-all: ## Run all checks and test suites, the long simulations and their plan
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
-	  'make sim-operations SEEDS=30' 'make sim-operations-mutants'
+	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'
 
 ##@ More checks and tests
 
@@ -204,6 +204,14 @@ sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report 
 .PHONY: sim-agents-mutants
 sim-agents-mutants: $(STAMP) ## Check that the agents' simulation finds a planted bug for each guarantee
 	@$(BIN)/python -m chaos.simulation --agents mutants --seeds 300
+
+.PHONY: sim-councils
+sim-councils: $(STAMP) ## Simulate councils on the board, whose members leave, and whose windows close (FROM= SEEDS=)
+	@$(BIN)/python -m chaos.simulation --councils seeds --from $(FROM) --seeds $(SEEDS)
+
+.PHONY: sim-councils-mutants
+sim-councils-mutants: $(STAMP) ## Check that the councils' simulation finds a planted bug for each of their rules
+	@$(BIN)/python -m chaos.simulation --councils mutants --seeds 300
 
 .PHONY: sim-hours
 sim-hours: HOURS = 10

@@ -7,11 +7,12 @@
     mutants [NAME ...] [--seeds 1000]                   does it see the bugs that are planted on purpose?
     hours [--hours 10]                                  does a node hold more and more as time passes?
 
-With `--agents` before the command, workers, reviewers and mergers run on the nodes. With `--members`, an
-operator changes the members. With `--operations`, all clocks also jump and all disks run low. None goes with `hours`.
+With `--agents` before the command, workers, reviewers and mergers run on the nodes. With `--councils`, they work as
+a council. With `--members`, an operator changes the members. With `--operations`, all clocks also jump and all disks
+run low. None goes with `hours`.
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl. The files of
-`--agents` begin with agent-, those of `--members` with member-, those of `--operations` with operation-.
+`--agents` begin with agent-, and likewise those of the other flags with council-, member- and operation-.
 
 Exit status 0: nothing was found; 1: a promise was broken; 3: the runs put nothing to the test.
 """
@@ -35,7 +36,7 @@ from chaos.simulation.many import run_all
 from chaos.simulation.mutants import VARIABLE, Mutant
 from chaos.simulation.plan import Plan
 from chaos.simulation.shrink import shrink
-from chaos.simulation.subjects import AGENTS, MEMBERS, NODES, OPERATIONS, Subject, plant
+from chaos.simulation.subjects import AGENTS, COUNCILS, MEMBERS, NODES, OPERATIONS, Subject, plant
 
 SEEDS_OF_A_DIRECTED_MUTANT = 8
 """The number of seeds to try before the directed test."""
@@ -47,9 +48,9 @@ def main(arguments: list[str]) -> int:
     """Parse and go."""
     parser = argparse.ArgumentParser(prog="python -m chaos.simulation", allow_abbrev=False)
     subjects = parser.add_mutually_exclusive_group()
-    for each in (AGENTS, MEMBERS, OPERATIONS):
+    for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS):
         subjects.add_argument(each.flag, action="store_true")
-    subject = next((each for each in (AGENTS, MEMBERS, OPERATIONS) if each.flag in arguments), NODES)
+    subject = next((each for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS) if each.flag in arguments), NODES)
     commands = parser.add_subparsers(dest="command", required=True)
     many = commands.add_parser("seeds")
     many.add_argument("--from", dest="first", type=int, default=0)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from chaos.simulation import mutants, plan, run
-from chaos.simulation.agents import forge_run
+from chaos.simulation.agents import council_bugs, council_checks, council_plan, council_run, forge_run
 from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents.checks import HANDED_OVER
@@ -48,6 +48,9 @@ _OF_AGENTS = (
     *(STACKED, REBUILT_REQUEST, KEPT_COMMITS),
 )
 AGENTS = Subject("--agents", "agent-", agent_plan.make, forge_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
+COUNCILS = Subject(
+    "--councils", "council-", council_plan.make, council_run.run, council_bugs.MUTANTS, council_checks.EXPECTED
+)
 MEMBERS = Subject("--members", "member-", member_plan.make, member_run.run, member_mutants.MUTANTS, member_run.EXPECTED)
 OPERATIONS = Subject(
     "--operations",
@@ -61,4 +64,4 @@ OPERATIONS = Subject(
 
 def plant(name: str) -> None:
     """Put a bug of any kind into this process, for good."""
-    {**NODES.mutants, **AGENTS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}[name].plant()
+    {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}[name].plant()

@@ -113,10 +113,11 @@ class AgentChecks:
     # --- one owner ----------------------------------------------------------------------------------------------------
 
     def _on_claim(self, name: str, task: BoardTask) -> None:
-        world, agent = self._world, self._agents[task.owner]
+        world = self._world
+        agent = task.agent if task.agent in world.members else self._agents[task.owner]
         claim = Claim(agent, world.lives[agent], world.now, self._under_way() - {name})
         self._claims[name, task.claims] = claim
-        if not _can_take(claim.life.labels, task):
+        if not (world.board.council or _can_take(claim.life.labels, task)):  # CouncilChecks knows the roles
             self._broken(Guarantee.LABELS, f"{agent} has claimed {name}, which needs {task.labels}")
 
     def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask, records: Sequence[WalRecord]) -> None:
@@ -216,7 +217,7 @@ class AgentChecks:
         return [line for path, content in objects.files(commit).items() for line in added_lines(old.get(path), content)]
 
     def _on_approval(self, name: str, task: BoardTask, judge: str) -> None:
-        if own := [line for line in self._new_lines(task.commit) if self._world.writers.get(line) == judge]:
+        if own := [line for line in self._new_lines(task.commit) if self._is(self._world.writers.get(line), judge)]:
             self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{judge} has approved {name}, and wrote {own}")
         acts = [run.act for run in self._reviews(name, task.commit, judge)]
         if acts and Act.APPROVE not in acts:
@@ -319,6 +320,8 @@ class AgentChecks:
             reviews = sum((each.role, each.number) == (AttemptRole.REVIEW, task.claims) for each in task.attempts or ())
             if task.goal or budgets.task_spent(self._world.board.rules, task) or reviews >= REVIEWS_MAX:
                 return True
+            if (council := self._world.board.council) and council.lacks_reviewers(task, self._world.board.rules):
+                return True
             is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
             return is_undecided or SECRET in self._new_lines(task.commit)
         return (
@@ -345,8 +348,14 @@ class AgentChecks:
     def _reviews(self, task: str, commit: str, agent: str | None = None) -> list[ProgramRun]:
         wanted = (AttemptRole.REVIEW, task, commit)
         return [
-            run for run in self._world.runs if (run.role, run.task, run.base) == wanted and agent in (None, run.agent)
+            run
+            for run in self._world.runs
+            if (run.role, run.task, run.base) == wanted and (agent is None or self._is(run.agent, agent))
         ]
+
+    def _is(self, agent: str | None, name: str) -> bool:
+        """Say whether the agent has this name, or signs for the member that has it."""
+        return agent is not None and name in (agent, self._world.members.get(agent))
 
 
 def attempt_of(task: BoardTask, number: int) -> Attempt | None:

@@ -401,13 +401,13 @@ def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
     if seed % 32 == 6:
         _pushes(draft := Draft(seed, 1))
-        return with_steps(seed, 1, Http(), _stretched(draft))
+        return with_steps(seed, 1, Http(), stretch_steps(draft))
     if is_about_history(seed):
         _history(draft := Draft(seed, 1))
-        return with_steps(seed, 1, Http(), _stretched(draft))
+        return with_steps(seed, 1, Http(), stretch_steps(draft))
     if has_forge(seed):
         _forge(draft := Draft(seed, 1))
-        return with_steps(seed, 1, Http(), _stretched(draft))
+        return with_steps(seed, 1, Http(), stretch_steps(draft))
     nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
     draft = Draft(seed, nodes)
     chance = draft.chance
@@ -433,10 +433,11 @@ def make(seed: int, nodes: int = 3) -> Plan:
     if not is_about_merges and seed % 10 in (3, 4, 9):
         _test_first(draft, seed)
     http = Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3)))
-    return with_steps(seed, nodes, http, _stretched(draft))
+    return with_steps(seed, nodes, http, stretch_steps(draft))
 
 
-def _stretched(draft: Draft) -> list[Step]:
+def stretch_steps(draft: Draft) -> list[Step]:
+    """Return the draft's steps, spread over the longer run of agents."""
     return [msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps]
 
 

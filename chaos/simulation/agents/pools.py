@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from chaos.simulation.agents.checker import FakeChecker
 from chaos.simulation.agents.processes import Process, Terminal
@@ -98,19 +99,26 @@ class PoolProcess(Process):
         pool = LocalAgentPool(
             launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner
         )
-        identities = [AgentIdentity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
-        kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
-        agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
-        for sentence in await repository.recover(identities):
+        agents = self._create_agents(pool)
+        for sentence in await repository.recover([agent.identity for agent in agents]):
             say(sentence)
-        listening = asyncio.ensure_future(
-            pool.shared.relay_board_changes(self._client(identities[0].name, "news"), PROJECT, self.clock)
-        )
+        background = [asyncio.ensure_future(each) for each in self._list_background_work(pool)]
+        for each in background:
+            each.add_done_callback(lambda ended: ended.cancelled() or ended.result())  # an exception is a violation
         try:
             async with announce_agents(agents if terminal.kind else ()):
                 await _run_all(agents)
         finally:
-            await cancel_and_wait([listening])
+            await cancel_and_wait(background)
+
+    def _create_agents(self, pool: LocalAgentPool) -> list[PoolAgent]:
+        terminal = self.terminal
+        identities = [AgentIdentity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
+        kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
+        return [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
+
+    def _list_background_work(self, pool: LocalAgentPool) -> list[Coroutine[Any, Any, None]]:
+        return [pool.shared.relay_board_changes(self._client(self.terminal.agents[0], "news"), PROJECT, self.clock)]
 
     def _release(self) -> None:
         self.clone.running -= set(self.terminal.agents)

@@ -67,12 +67,15 @@ from cluster.agents.policy.submissions.unpushed import is_push_due
 from cluster.agents.receipts.registry import build_registration
 from cluster.agents.runner.pusher import SubmissionPusher
 from swoosh import budgets
+from swoosh.catalog import SharedRegistry
 from swoosh.client import Accepted, Board
 from swoosh.client.client import Draft
 from swoosh.client.tasks import BoardSnapshot
+from swoosh.council_description import describe_council
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
 from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, ProjectUsage, TaskRules, TaskState
+from swoosh.wal import WalRecord
 
 LOOK_SECONDS = 5.0
 REST_SECONDS, SUSPECT_SECONDS = 2 * 3_600.0, 5 * 3_600.0
@@ -354,27 +357,36 @@ class AgentSimulation(Simulation):
         records = [record for record, _ in applied.records if record.project == PROJECT]
         project = process.node.machine.project(PROJECT)
         if records and project is not None and isinstance(project.regions, ProjectRegions):
-            world, region = self._world, project.regions.tasks
-            before, world.queue = world.board, region.queue or MergeQueue()
-            usage_before, world.usage = world.usage, region.usage or ProjectUsage()
-            world.pools = region.pools or {}
-            world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries()))))
-            if any(record.transition_name == "TARGET_RESET" for record in records):
-                world.on_reset()
-            if any(record.transition_name == "TARGET_REBUILT" for record in records):
-                world.rebuilds.append(world.queue.commit)
-                world.note("log", f"the target is rebuilt as {world.queue.commit[:8]}")
-            for sentence in describe_board_changes(before, world.board):
-                world.note("log", sentence)
-            self._guarantees.on_entry(before, records)
-            self._steering_checks.on_entry(before, usage_before, records)
-            self._evidence_checks.on_entry(before)
-            self._push_checks.on_entry(before)
-            self._merge_checks.on_entry(before)
-            self._history_checks.on_entry()
-            self._planning_checks.on_entry(before, records)
-            for listener in world.on_board:
-                self._loop.call_soon(listener, context=Variables())  # it must not die with this node
+            before = self._world.board
+            self._check_entry(before, self._record_board(project.regions, process.node.machine.registry), records)
+
+    def _record_board(self, regions: ProjectRegions, registry: SharedRegistry) -> ProjectUsage:
+        """Tell the world what an entry of the log has made of the board. Return the usage before it."""
+        world, region = self._world, regions.tasks
+        world.queue, world.pools = region.queue or MergeQueue(), region.pools or {}
+        usage_before, world.usage = world.usage, region.usage or ProjectUsage()
+        council = describe_council(regions, registry, world.now_ms)
+        world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries())), council))
+        return usage_before
+
+    def _check_entry(self, before: BoardSnapshot, usage_before: ProjectUsage, records: Sequence[WalRecord]) -> None:
+        world = self._world
+        if any(record.transition_name == "TARGET_RESET" for record in records):
+            world.on_reset()
+        if any(record.transition_name == "TARGET_REBUILT" for record in records):
+            world.rebuilds.append(world.queue.commit)
+            world.note("log", f"the target is rebuilt as {world.queue.commit[:8]}")
+        for sentence in describe_board_changes(before, world.board):
+            world.note("log", sentence)
+        self._guarantees.on_entry(before, records)
+        self._steering_checks.on_entry(before, usage_before, records)
+        self._evidence_checks.on_entry(before)
+        self._push_checks.on_entry(before)
+        self._merge_checks.on_entry(before)
+        self._history_checks.on_entry()
+        self._planning_checks.on_entry(before, records)
+        for listener in world.on_board:
+            self._loop.call_soon(listener, context=Variables())  # it must not die with this node
 
     # --- after the faults ---------------------------------------------------------------------------------------------
 
@@ -469,7 +481,7 @@ class AgentSimulation(Simulation):
         workers = PresentWorkers.from_announced_pools(
             self._world.pools, self._world.now_ms, *map(build_own_worker_pool, self._worker_labels())
         )
-        return scheduler.only_a_person_can_help(BoardSnapshot(board.rules, tasks), workers)
+        return scheduler.only_a_person_can_help(BoardSnapshot(board.rules, tasks, board.council), workers)
 
     def _needy(self) -> list[str]:
         return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]
@@ -494,16 +506,20 @@ class AgentSimulation(Simulation):
         deadline = self._world.now + seconds
         while True:
             await asyncio.sleep(LOOK_SECONDS)
-            self._guarantees.now_and_then()
-            self._steering_checks.now_and_then()
-            self._planning_checks.now_and_then()
-            self._history_checks.now_and_then()
+            self._look()
             if self._checks.violation is not None:
                 raise self._checks.violation
             if condition():
                 return
             if self._world.now > deadline:
                 raise Violation(Guarantee.PROGRESS, f"no rest within {seconds:g} s: {self._standing()}")
+
+    def _look(self) -> None:
+        """Run the checks that depend on time."""
+        self._guarantees.now_and_then()
+        self._steering_checks.now_and_then()
+        self._planning_checks.now_and_then()
+        self._history_checks.now_and_then()
 
     # --- the end ------------------------------------------------------------------------------------------------------
 

@@ -291,6 +291,8 @@ class World:
         """What the person has answered to each request, by its text."""
         self.lives: dict[str, Life] = {}
         """The newest process of each agent."""
+        self.members: dict[str, str] = {}
+        """For each agent of a council's member, the name of the member, with whose key it signs."""
         self.runs: list[ProgramRun] = []
         self.writers: dict[str, str] = {}
         """Who wrote each line of the work."""

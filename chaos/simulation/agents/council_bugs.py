@@ -1,0 +1,86 @@
+"""Plants bugs in the rules and policies of a council on the board. Each of its six rules has at least one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from chaos.simulation.agents.council_checks import CouncilRule
+from chaos.simulation.agents.truth import Guarantee
+from chaos.simulation.mutants import Mutant, wrap
+from cluster.agents.councils.policy import cycle
+from cluster.agents.policy.scheduling import members
+from swoosh import catalog
+from swoosh.board_council import BoardCouncil, Obstacle
+from swoosh.regions.board import verdicts
+
+
+def _replace_guard(name: str, make: Callable[[Any], Any]) -> None:
+    catalog.GUARDS[name] = make(catalog.GUARDS[name])
+
+
+def _let_anybody_claim() -> None:
+    _replace_guard("council_allows_claim", lambda _: lambda _c: catalog.passed("it was not looked at"))
+
+
+def _ignore_the_work_window() -> None:
+    def make(original: Any) -> Any:
+        return lambda *arguments: None if (found := original(*arguments)) is Obstacle.WINDOW else found
+
+    wrap(BoardCouncil, "find_obstacle", make)
+
+
+def _accept_with_the_verdict() -> None:
+    wrap(verdicts, "is_planning", lambda _: lambda _task: True)
+
+
+def _accept_without_approvals() -> None:
+    wrap(BoardCouncil, "count_missing_approvals", lambda _: lambda *_arguments: 0)
+
+
+def _refuse_results_outside_work() -> None:
+    def make(original: Any) -> Any:
+        refusal = catalog.refused("results are taken only in WORK")
+        return lambda c: original(c) if c.regions.execution.phase == "WORK" or c.inputs.proposal else refusal
+
+    _replace_guard("proposal_fits", make)
+
+
+def _refuse_verdicts_outside_review() -> None:
+    def make(original: Any) -> Any:
+        refusal = catalog.refused("verdicts are taken only in REVIEW")
+        return lambda c: original(c) if c.regions.execution.phase == "REVIEW" or "operator" in c.roles else refusal
+
+    _replace_guard("judge_seated", make)
+
+
+def _wait_for_stuck_tasks() -> None:
+    wrap(cycle, "is_running", lambda _: lambda task: task.state in ("CLAIMED", "STUCK"))
+
+
+def _keep_the_old_plan() -> None:
+    _replace_guard("members_replaced", lambda _: lambda _c: catalog.refused("only an operator can drop the plan"))
+
+
+def _let_every_member_review() -> None:
+    wrap(members, "_choose_reviewers", lambda _: lambda council, task, _missing: council.list_reviewers(task))
+
+
+_BUGS: tuple[tuple[str, str, int, str, Callable[[], None]], ...] = (
+    ("let-anybody-claim", CouncilRule.GUARDS_DECIDE, 0, "a claim needs no seat", _let_anybody_claim),
+    ("ignore-the-work-window", CouncilRule.GUARDS_DECIDE, 1, "a claim needs no window", _ignore_the_work_window),
+    ("accept-with-the-verdict", CouncilRule.ONLY_IN_REVERB, 0, "an approval accepts at once", _accept_with_the_verdict),
+    ("accept-unreviewed", Guarantee.INDEPENDENT_APPROVAL, 0, "REVERB needs no approvals", _accept_without_approvals),
+    ("refuse-late-results", CouncilRule.WINDOWS_COST_NOTHING, 1, "results need WORK", _refuse_results_outside_work),
+    (
+        "refuse-early-verdicts",
+        CouncilRule.WINDOWS_COST_NOTHING,
+        0,
+        "verdicts need REVIEW",
+        _refuse_verdicts_outside_review,
+    ),
+    ("wait-for-stuck-tasks", CouncilRule.NOTHING_HOLDS_UP, 6, "WORK waits for a person", _wait_for_stuck_tasks),
+    ("keep-the-old-plan", CouncilRule.CHANGES_LOSE_NOTHING, 1, "a replacement needs an operator", _keep_the_old_plan),
+    ("let-every-member-review", CouncilRule.NO_MORE_RUNS, 0, "members take no turns", _let_every_member_review),
+)
+MUTANTS = {name: Mutant(what, plant, kind=kind, seed=seed) for name, kind, seed, what, plant in _BUGS}

@@ -1,0 +1,216 @@
+"""Checks the six rules of a council on the board. docs/reference/guarantees.md states them.
+
+The checks of the agents' simulation run as well. These follow phase, plan and members through the log's records, and
+compute the tide by themselves, so that they share no code with the guards.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from enum import StrEnum
+
+from chaos.simulation.agents.checks import attempt_of
+from chaos.simulation.agents.truth import Act, ProgramRun, World, key_of
+from swoosh.board_council import Attendance, BoardCouncil
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, ProjectRegions, TaskState
+from swoosh.wal import WalRecord
+
+STANDSTILL_SECONDS = 450.0
+"""Without faults, a cycle moves within this time: an absent member is noticed and replaced, and a tide passes."""
+SETTLE_SECONDS = 30.0
+"""After a fault, agents may need this long to reach the cluster again."""
+REPLACED, INTERRUPTED, DEADLINE = "member that was replaced", "cycle that was interrupted", "attempt past a deadline"
+QUARANTINED, EXPIRED, LATE_MERGE = "quarantine", "expired license", "merge that a later cycle submitted"
+EXPECTED = (REPLACED, INTERRUPTED, DEADLINE, QUARANTINED, EXPIRED, LATE_MERGE)
+_PHASE_AFTER = {
+    "CYCLE_PLAN_LOCKED": "WORK",
+    "CYCLE_REVIEW_OPENED": "REVIEW",
+    "CYCLE_WORK_ACCEPTED": "REVERB",
+    **dict.fromkeys(("EXECUTION_BEGUN", "CYCLE_ENDED", "CYCLE_INTERRUPTED", "EXECUTION_PLAN_CHANGED"), "PLAN"),
+}
+_COUNTED = {
+    "COUNCIL_SEAT_CLAIMED": REPLACED,
+    "CYCLE_INTERRUPTED": INTERRUPTED,
+    "CYCLE_ENDED": "cycle",
+    "INGESTION_REJECTED": QUARANTINED,
+    "POLICY_BREACHED": QUARANTINED,
+    "LICENSE_EXPIRED": EXPIRED,
+}
+_DECIDING = (Act.APPROVE, Act.REJECT, Act.REJECT_AND_QUOTE)
+
+
+class CouncilRule(StrEnum):
+    """Names the kinds of violation."""
+
+    GUARDS_DECIDE = "only a member claims and judges, and claims only what the cycle allows"
+    ONLY_IN_REVERB = "work is accepted only in REVERB"
+    WINDOWS_COST_NOTHING = "a window never costs work"
+    NOTHING_HOLDS_UP = "no task holds up the rest"
+    CHANGES_LOSE_NOTHING = "a change of members loses nothing"
+    NO_MORE_RUNS = "a council costs no more model runs than the board"
+
+
+class CouncilChecks:
+    """Checks one run. ``tide_ms`` is the period of the tide, or 0 if windows are always open."""
+
+    def __init__(self, world: World, tide_ms: int, broken: Callable[[str, str], None]) -> None:
+        self._world, self._tide_ms, self._broken = world, tide_ms, broken
+        self._person = world.context.client_keys["operator"].principal
+        self._phase, self._planned, self._accepted = "IDLE", list[str](), list[str]()
+        self._roles: dict[str, str] = {}
+        """The role of each principal that the latest certificate has seated, unless it has lost its seat since."""
+        self._submitted: Counter[tuple[str, str]] = Counter()
+        self._moved_at = self._seats_changed_at = 0.0
+        self._seats: object = None
+        self.counts: Counter[str] = Counter()
+        world.on_run.append(self._check_review_is_needed)
+
+    def on_entry(self, before: BoardSnapshot, records: Sequence[WalRecord], regions: ProjectRegions) -> None:
+        """Check an entry of the log, which has led to ``regions``."""
+        accepted: list[str] = []
+        for record in records:
+            self._follow(record, regions)
+            if record.transition_name == "TASK_CLAIMED":
+                self._check_claim(record)
+            elif record.transition_name == "TASK_JUDGED" and record.signer not in (self._person, *self._roles):
+                self._broken(CouncilRule.GUARDS_DECIDE, f"an agent without a seat has judged {_get_task(record)}")
+            elif record.transition_name == "CYCLE_WORK_ACCEPTED" and self._is_tide_open(record):
+                accepted += (record.logged_inputs or {}).get("submissions", ())
+        for name, task in self._world.board.tasks.items():
+            old = before.tasks.get(name, task)
+            if task.state == TaskState.ACCEPTED != old.state and not task.goal and name not in accepted:
+                self._broken(CouncilRule.ONLY_IN_REVERB, f"{name} is accepted in {self._phase}, by another step")
+            if old.state == TaskState.CLAIMED != task.state:
+                self._check_attempt_counts(name, old, task, records)
+            if task.attempts and task.attempts != old.attempts:
+                self._check_review_counts(name, task)
+        if self._world.board.council:
+            self._note_seats(self._world.board.council)
+
+    def _follow(self, record: WalRecord, regions: ProjectRegions) -> None:
+        """Note how a step has changed the phase, the plan, the members and the submissions."""
+        step, inputs, council = record.transition_name, record.logged_inputs or {}, regions.council
+        self.counts.update([_COUNTED[step]] if step in _COUNTED else [])
+        if step in _PHASE_AFTER or step == "COUNCIL_QUORUM_CERT":
+            self._phase, self._moved_at = _PHASE_AFTER.get(step, self._phase), self._world.now
+        if step == "CYCLE_PLAN_LOCKED":
+            self._planned = list(inputs.get("tasks", ()))
+        elif step == "CYCLE_WORK_ACCEPTED":
+            self._accepted = list(inputs.get("submissions", ()))
+        elif step == "CYCLE_REVIEW_OPENED" and any(run.is_running for run in self._list_runs(AttemptRole.WORK)):
+            self.counts[DEADLINE] += 1
+        elif step == "COUNCIL_QUORUM_CERT":
+            self._roles = {each.principal: each.role for each in council.members or council.continuing or ()}
+        elif step in ("COUNCIL_SEAT_CLAIMED", "COUNCIL_MEMBER_EJECTED"):
+            claims = {(role, claim.principal) for role, claim in council.claims.items()}
+            self._roles = {who: role for who, role in self._roles.items() if (role, who) in claims}
+        elif step in ("CYCLE_ENDED", "EXECUTION_PLAN_CHANGED") and regions.results.ended:
+            delivered = regions.results.ended[-1].delivered
+            self._submitted.update((each.task, each.commit) for each in delivered)
+            self.counts[LATE_MERGE] += sum(each.task not in self._accepted for each in delivered)
+
+    # --- claims and acceptance ----------------------------------------------------------------------------------------
+
+    def _check_claim(self, record: WalRecord) -> None:
+        name, role = _get_task(record), self._roles.get(record.signer)
+        task = self._world.board.tasks[name]
+        if role is None:
+            problem = "an agent without a seat"
+        elif task.goal:
+            problem = "" if role == "lead" else f"{role}, who does not own the brief"
+        elif set(task.labels or ()) - {f"role:{role}"}:
+            problem = f"{role}, although it has the labels {task.labels}"
+        elif self._phase != "WORK" or name not in self._planned:
+            problem = f"{role} in {self._phase}, with the plan {self._planned}"
+        else:
+            problem = "" if self._is_tide_open(record) else f"{role} while the work window was closed"
+        if problem:
+            self._broken(CouncilRule.GUARDS_DECIDE, f"{name} was claimed by {problem}")
+
+    def _is_tide_open(self, record: WalRecord) -> bool:
+        """Say whether the step was taken in the first two thirds of a tide, which are those of work and reverb."""
+        return not self._tide_ms or record.timestamp // 1000 % self._tide_ms < self._tide_ms * 2 // 3
+
+    # --- nothing is wasted --------------------------------------------------------------------------------------------
+
+    def _check_attempt_counts(self, name: str, old: BoardTask, task: BoardTask, records: Sequence[WalRecord]) -> None:
+        """Without a fault, a program that does its work is never interrupted, and its work is submitted."""
+        runs = [run for run in self._list_runs(AttemptRole.WORK, name) if run.number == old.claims]
+        attempt = attempt_of(task, old.claims)
+        if not runs or attempt is None or any(record.signer == self._person for record in records):
+            return
+        is_lost = attempt.outcome in (AttemptOutcome.INTERRUPTED, AttemptOutcome.FAILED) and not task.goal
+        if is_lost and runs[-1].act is Act.WORK and runs[-1].life.is_alive and self._was_calm_since(runs[0].began):
+            self._broken(CouncilRule.WINDOWS_COST_NOTHING, f"the work on {name} is lost: {attempt.reason}")
+
+    def _check_review_counts(self, name: str, task: BoardTask) -> None:
+        """A verdict is stored unless the task was decided before, or its member has lost its seat."""
+        last = task.attempts[-1] if task.attempts else None
+        if last is None or (last.role, last.outcome) != (AttemptRole.REVIEW, AttemptOutcome.FAILED):
+            return
+        runs = [run for run in self._list_runs(AttemptRole.REVIEW, name) if run.agent == last.agent]
+        if runs and runs[-1].act in _DECIDING and last.owner in self._roles and self._was_calm_since(runs[-1].began):
+            kind = CouncilRule.WINDOWS_COST_NOTHING
+            self._broken(kind, f"the verdict of {last.agent} on {name} is lost: {last.reason}")
+
+    def _check_review_is_needed(self, run: ProgramRun) -> None:
+        """While the same members are there, a submission gets no more reviews than it needs approvals."""
+        board, task = self._world.board, self._world.board.tasks[run.task]
+        submitted_at = self._world.now - (self._world.now_ms - task.since_ms) / 1000
+        if run.role is not AttemptRole.REVIEW or task.state != TaskState.DONE or run.base != task.commit:
+            return
+        reviews = [each for each in self._list_runs(AttemptRole.REVIEW, run.task) if each.began >= submitted_at - 0.01]
+        is_steady = self._was_calm_since(submitted_at) and self._seats_changed_at < submitted_at
+        if is_steady and all(each.act in _DECIDING for each in reviews) and len(reviews) > board.rules.approvals:
+            agents = ", ".join(each.agent for each in reviews)
+            self._broken(CouncilRule.NO_MORE_RUNS, f"{agents} review {run.task}, which needs {board.rules.approvals}")
+
+    # --- progress -----------------------------------------------------------------------------------------------------
+
+    def now_and_then(self, council: BoardCouncil, spare_roles: Sequence[str | None]) -> None:
+        """Check that the cycle moves. ``spare_roles`` are the roles that running agents without a seat would take."""
+        world, board = self._world, self._world.board
+        self._note_seats(council)
+        if council.is_held or council.needs_person(board.rules) or not council.is_elected:
+            self._moved_at = world.now
+        if world.calm_seconds(max(self._moved_at, self._seats_changed_at)) < STANDSTILL_SECONDS:
+            return
+        if council.has_new_members and council.phase != "REVERB":
+            self._broken(CouncilRule.CHANGES_LOSE_NOTHING, "other members are seated, and the old plan stays")
+        for seat in council.seats:
+            if seat.attendance is Attendance.ABSENT and {None, seat.role} & set(spare_roles) and not council.removed:
+                self._broken(CouncilRule.CHANGES_LOSE_NOTHING, f"{seat.agent} stays absent, and keeps its seat")
+        last_run = max((world.now if run.is_running else run.ended or run.began for run in world.runs), default=0.0)
+        is_idle = world.now > max(last_run, *(run.ended for run in world.check_runs), 0.0) + STANDSTILL_SECONDS
+        is_late = council.plan is not None and council.now_ms > council.deadline_ms + STANDSTILL_SECONDS * 1000
+        for name, task in board.tasks.items() if is_idle or is_late else ():
+            if council.is_approved(task, board.rules):
+                self._broken(CouncilRule.NOTHING_HOLDS_UP, f"{name} is approved, and the cycle stays in {self._phase}")
+
+    def at_the_end(self) -> None:
+        """Each merge is in exactly one submission."""
+        for name, task in self._world.board.tasks.items():
+            if task.state == TaskState.MERGED and (count := self._submitted[name, task.commit]) != 1:
+                self._broken(CouncilRule.CHANGES_LOSE_NOTHING, f"{count} submissions name the merge of {name}")
+
+    def has_seat(self, member: str) -> bool:
+        """Say whether the member with this name is seated."""
+        return key_of(member).principal in self._roles
+
+    # --- shared -------------------------------------------------------------------------------------------------------
+
+    def _note_seats(self, council: BoardCouncil) -> None:
+        if council.seats != self._seats:
+            self._seats, self._seats_changed_at = council.seats, self._world.now
+
+    def _was_calm_since(self, moment: float) -> bool:
+        return not self._world.troubled_until or self._world.troubled_until + SETTLE_SECONDS < moment
+
+    def _list_runs(self, role: AttemptRole, task: str | None = None) -> list[ProgramRun]:
+        return [run for run in self._world.runs if run.role is role and task in (None, run.task)]
+
+
+def _get_task(record: WalRecord) -> str:
+    return str((record.logged_inputs or {})["task"])

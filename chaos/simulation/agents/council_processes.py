@@ -1,0 +1,130 @@
+"""Runs the real drivers of a council: its members with their seats, and the helpers that take its project's steps."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from chaos.simulation.agents.git import Link
+from chaos.simulation.agents.mergers import MergerProcess, MergerTerminal
+from chaos.simulation.agents.pools import PoolProcess, PoolTerminal
+from chaos.simulation.agents.repository import Clone
+from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World
+from cluster.agents.councils.driver import CouncilDriver
+from cluster.agents.councils.policy.seats import PRESENT_SECONDS
+from cluster.agents.councils.seats import Member, SeatKeeper
+from cluster.agents.interfaces import AgentIdentity, RemoteUnavailable, SetupFailed
+from cluster.agents.runner.pool import LocalAgentPool, PoolAgent
+from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.runner.worker import Worker
+from cluster.runtime.together import run_until_first_ends
+from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.scanner import Scanner, SecretFinding
+from swoosh.client import Board
+from swoosh.hashing import digest
+from swoosh.state import TaskRules
+
+SOURCE_PREFIX = "https://git.example/atlas.git#"
+_SCANNER = Scanner(BUILT_IN)
+
+
+@dataclass(eq=False)
+class MemberTerminal(PoolTerminal):
+    """Runs `swoosh agent` in a project with a council. Its workers and its reviewer sign with the terminal's key."""
+
+    wanted_role: str | None = field(default=None, kw_only=True)
+
+    @property
+    def agents(self) -> list[str]:
+        """The names of its workers, and last that of its reviewer."""
+        return [*super().agents, f"{self.name}-review"]
+
+    def _new_process(self) -> MemberProcess:
+        return MemberProcess(self)
+
+
+class MemberProcess(PoolProcess):
+    """Runs one member."""
+
+    terminal: MemberTerminal
+
+    def __init__(self, terminal: MemberTerminal) -> None:
+        super().__init__(terminal)
+        self._member = Member(terminal.name, terminal.wanted_role)
+        self._world.members |= dict.fromkeys(terminal.agents, terminal.name)
+
+    def _create_agents(self, pool: LocalAgentPool) -> list[PoolAgent]:
+        key, names = self.terminal.name, self.terminal.agents
+        kinds: list[type[Worker | Reviewer]] = [*[Worker] * (len(names) - 1), Reviewer]
+        identities = (AgentIdentity(name, name, Path(key), kind=self.terminal.kind) for name in names)
+        return [
+            kind(identity, self._client(key, identity.name), PROJECT, pool, self._member)
+            for kind, identity in zip(kinds, identities, strict=True)
+        ]
+
+    def _list_background_work(self, pool: LocalAgentPool) -> list[Coroutine[Any, Any, None]]:
+        key = self.terminal.name
+        board = Board(self._client(key, "seat"), PROJECT, pool.shared.view.board)
+        return [
+            pool.shared.relay_board_changes(self._client(key, "news"), PROJECT, self.clock),
+            self._client(key, "presence").announce(key, valid_ms=PRESENT_SECONDS * 1000),
+            SeatKeeper(self._member, board, self.clock, pool.say, pool.shared.note_seat_change).run(),
+        ]
+
+
+@dataclass(eq=False)
+class CouncilHelperTerminal(MergerTerminal):
+    """Runs `swoosh helper` for a project with a council."""
+
+    def _new_process(self) -> CouncilHelperProcess:
+        return CouncilHelperProcess(self)
+
+
+class CouncilHelperProcess(MergerProcess):
+    """Runs a merger and a council's driver."""
+
+    async def _run(self) -> None:
+        name = self.terminal.name
+        content = FakeContent(self._world, self.clone, partial(self._call, 0.05))
+        board = Board(self._client(name, "council"), PROJECT)
+        driver = CouncilDriver(board, content, self.clock, partial(self._world.note, name))
+        await run_until_first_ends(super()._run(), driver.run())
+
+
+class FakeContent:
+    """Implements ``ProjectContent`` on the simulated git. It scans with the real scanner."""
+
+    poll_seconds = 120.0
+
+    def __init__(self, world: World, clone: Clone, call: Callable[[], Awaitable[None]]) -> None:
+        self._world, self._clone, self._call = world, clone, call
+
+    async def find_default_branch(self) -> str:
+        return BASE
+
+    async def find_source(self, rules: TaskRules) -> str:
+        await self._fetch()
+        return SOURCE_PREFIX + (self._world.branches.get(TARGET) or self._world.branches[BASE])
+
+    async def hash_content(self, source: str) -> str:
+        await self._fetch()
+        return digest("content", self._world.objects.commits[source.removeprefix(SOURCE_PREFIX)].tree)
+
+    async def scan(self, source: str) -> Sequence[SecretFinding]:
+        await self._call()
+        files = self._world.objects.files(source.removeprefix(SOURCE_PREFIX))
+        texts = ((path, text) for path, text in files.items() if not isinstance(text, Link))
+        return [finding for path, text in texts for finding in _SCANNER.scan_lines(text, path)]
+
+    async def run_trial(self, rules: TaskRules) -> None:
+        await self._call()
+        if self._clone.is_setup_broken:
+            raise SetupFailed("the setup command has failed")
+
+    async def _fetch(self) -> None:
+        await self._call()
+        if self._clone.is_remote_away:
+            raise RemoteUnavailable("the remote is away")

@@ -1,0 +1,265 @@
+"""Simulates a run in which a council works on the board.
+
+After the faults, the user starts an agent for each seat that nobody will fill again, and helps as in any other run.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from chaos.simulation.agents.council_checks import CouncilChecks
+from chaos.simulation.agents.council_plan import OPTIONAL_ROLE, UNKNOWN_ROLE
+from chaos.simulation.agents.council_processes import CouncilHelperTerminal, MemberTerminal
+from chaos.simulation.agents.people import AUTHOR, PERSON_KEYS
+from chaos.simulation.agents.processes import Process
+from chaos.simulation.agents.run import RECOVERY_SECONDS, AgentSimulation
+from chaos.simulation.agents.truth import PROJECT, key_of
+from chaos.simulation.checks import Violation
+from chaos.simulation.node import NodeProcess
+from chaos.simulation.plan import Plan, Step
+from chaos.simulation.run import Result
+from cluster.agents.home import AGENT_ROLES
+from cluster.node.automatic_votes import build_council_inputs
+from swoosh.board_council import Attendance, BoardCouncil
+from swoosh.catalog import SharedRegistry
+from swoosh.client import Board, Client, ClientError, FactAccepted
+from swoosh.council_description import describe_council
+from swoosh.council_waits import list_open_roles
+from swoosh.machine import Applied
+from swoosh.proposal import CLUSTER
+from swoosh.settings import tidal_schedule
+from swoosh.state import AttemptRole, Formation, ProjectRegions, TaskState
+
+SCANNER, POLICY_SIGNER, AUTHORITY = "scanner", "policy-signer", "authority"
+LICENSE_MS = 86_400_000
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan that ``council_plan.make`` has made."""
+    began = time.perf_counter()
+    with closing(CouncilSimulation(plan)) as simulation:
+        return simulation.result(simulation.go(), time.perf_counter() - began)
+
+
+class CouncilSimulation(AgentSimulation):
+    """Runs one plan."""
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan)
+        usual = {"roles": ["lead"], "tide_ms": 0, "work_seconds": 90, "review_seconds": 60}  # if the plan was shrunk
+        self._options: Mapping[str, Any] = next((step.with_ for step in plan.steps if step.do == "council"), usual)
+        self._council_checks = CouncilChecks(self._world, self._options["tide_ms"], self._checks.broken)
+        self._state: tuple[ProjectRegions, SharedRegistry] | None = None
+        """The project and the registry after the newest entry of the log."""
+        self._is_releasing = False
+
+    @property
+    def _council(self) -> BoardCouncil:
+        """The council as it is now. Members become absent without a step."""
+        council = self._state and describe_council(*self._state, self._world.now_ms)
+        assert council, "the council is chosen before the run begins"
+        return council
+
+    @property
+    def _members(self) -> list[MemberTerminal]:
+        return [each for each in self._terminals if isinstance(each, MemberTerminal) and not each.is_closed]
+
+    def _client(self, name: str) -> Client:
+        return self._nodes.client(f"{name}/{self._world.now}", key_of(name))
+
+    # --- the start ----------------------------------------------------------------------------------------------------
+
+    async def _configure(self) -> None:
+        await super()._configure()
+        options, person = self._options, self._person
+        for name, role in ((SCANNER, "provider:policy"), (POLICY_SIGNER, "policy"), (AUTHORITY, "provider:*")):
+            await self._register([name], (role,))
+        for step in self._context.plan.steps:
+            if step.do == "member":
+                await self._add_member(step.to, **step.with_)
+        tide_ms, admin = options["tide_ms"], self._nodes.client("admin/tide", self._context.client_keys["admin"])
+        setting = ("tidal_schedule", tidal_schedule(tide_ms)) if tide_ms else ("window_source", "always_open")
+        await admin.propose("SETTING_SET", project=CLUSTER, inputs=dict(zip(("name", "value"), setting, strict=True)))
+        deadlines = {"work_ms": options["work_seconds"] * 1000, "review_ms": options["review_seconds"] * 1000}
+        await person.step(person.client.propose, "COUNCIL_BOARD_SET", project=PROJECT, inputs=deadlines)
+        assert self._state is not None
+        election = build_council_inputs(self._state[1], tuple(options["roles"]), Formation((OPTIONAL_ROLE,), 0))
+        await person.step(person.client.propose, "COUNCIL_PROFILES_LOADED", project=PROJECT, inputs=election)
+
+    async def _add_merger(self, name: str, machine: int) -> None:
+        await self._register([name], ("proposer:*",))
+        where = self._world, self._nodes, name, self._machines[machine]
+        self._terminals.append(CouncilHelperTerminal(*where, self._merge_checks))
+
+    async def _add_member(self, name: str, role: str | None, machine: int, count: int) -> MemberTerminal:
+        where = self._world, self._nodes, name, self._machines[machine]
+        terminal = MemberTerminal(*where, AttemptRole.WORK, count, 60.0, True, "claude", wanted_role=role)
+        self._terminals.append(terminal)
+        await self._register([name], AGENT_ROLES)
+        return terminal
+
+    # --- under faults -------------------------------------------------------------------------------------------------
+
+    def _perform(self, step: Step) -> None:
+        world, person, chance = self._world, self._person, self._context.chance
+        seated = self._council.members
+        match step.do:
+            case "council":
+                return  # it was set before the run began
+            case "member":
+                next(each for each in self._terminals if each.name == step.to).start()
+                return
+            case "intrude":
+                self._start(self._intrude())
+                return
+            case "leave":
+                running = [each for each in self._members if each.process]
+                for terminal in [chance.pick(running, "leaves", step.at)] if running else ():
+                    terminal.is_closed = True
+                    self._agent_faults.perform(msgspec.structs.replace(step, do="stop"), terminal.process)
+            case "kill_helper":
+                self._kill_helpers(step)
+            case "eject" if seated:
+                inputs = {"role": chance.pick(seated, "ejected", step.at).role, "reason": "it is too slow"}
+                self._start(self._try(person.client, "COUNCIL_MEMBER_EJECTED", inputs))
+            case "drop_plan":
+                self._start(self._try(person.client, "EXECUTION_PLAN_CHANGED", {"reason": "think again"}))
+            case "quarantine":
+                finding = {"rule": "secret", "severity": "quarantine", "location": f"note-{step.at}"}
+                breach = {"rationale": "a key in a note", "findings": [finding]}
+                self._start(self._try(self._client(SCANNER), "POLICY_BREACHED", breach))
+            case "deny_license":
+                self._start(self._deny_license(step.seconds))
+            case "eject":
+                return
+            case _:
+                super()._perform(step)
+                return
+        self._actions[step.do] += 1
+        world.note("--", step.do)
+        world.troubled_until = max(world.troubled_until, world.now + step.seconds)
+
+    def _kill_helpers(self, step: Step) -> None:
+        """Kill each helper within its next few calls."""
+
+        def kill(process: Process) -> None:
+            self._agent_faults.perform(msgspec.structs.replace(step, do="kill"), process)
+
+        for terminal in self._terminals:
+            if isinstance(terminal, CouncilHelperTerminal) and terminal.process:
+                calls = int(self._context.chance.between(1, 40, "calls", step.at, terminal.name))
+                terminal.process.strike_within(calls, partial(kill, terminal.process))
+
+    async def _try(self, client: Client, transition: str, inputs: Mapping[str, object]) -> None:
+        """Propose a step once. It may come in the wrong phase, or during a hold."""
+        key = f"{PERSON_KEYS}{transition}:{self._world.now}"
+        with suppress(ClientError):
+            await client.propose(transition, project=PROJECT, inputs=inputs, idem_key=key, on_stale="resubmit")
+
+    async def _intrude(self) -> None:
+        """Let an agent without a seat try to approve a submission, or else to claim a task."""
+        board, outsider = self._world.board, Board(self._client(AUTHOR), PROJECT)
+        with suppress(ClientError):
+            for name in board.list_in_states(TaskState.DONE)[:1]:
+                await outsider.judge(name, board.tasks[name].commit or board.tasks[name].evidence, "approve")
+            for name in board.ready[:1]:
+                await outsider.claim(name, agent=AUTHOR, seconds=60.0)
+
+    async def _deny_license(self, seconds: float) -> None:
+        client = self._client(AUTHORITY)
+        for status in ("denied", "active"):
+            body = {"license_id": "lic-1", "status": status, "valid_until": self._world.now_ms + LICENSE_MS}
+            while not isinstance(
+                await client.fact("license", self._context.cluster_id, body, valid_ms=LICENSE_MS), FactAccepted
+            ):
+                await self._context.clock.sleep(1.0)
+            self._nodes.wake(RECOVERY_SECONDS)
+            self._world.troubled_until = max(
+                self._world.troubled_until, self._world.now + seconds * (status == "denied")
+            )
+            await self._context.clock.sleep(seconds * (status == "denied"))
+
+    async def _release_quarantine(self) -> None:
+        """Release each quarantine after a while. Merged work with a secret causes one too."""
+        world, client = self._world, self._client(POLICY_SIGNER)
+        seconds = self._context.chance.between(5.0, 100.0, "quarantine", world.now)
+        world.troubled_until = max(world.troubled_until, world.now + seconds)
+        await self._context.clock.sleep(seconds)
+        while self._state and (policy := self._state[0].policy).quarantined:
+            findings = [{"rule": each.rule, "location": each.location} for each in policy.findings]
+            await self._try(client, "POLICY_QUARANTINE_RELEASED", {"reason": "a test key", "findings": findings})
+            world.troubled_until = max(world.troubled_until, world.now)
+            await self._context.clock.sleep(1.0)
+        self._is_releasing = False
+
+    def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
+        machine, before = process.node.machine, self._world.board
+        project = machine.project(PROJECT)
+        if project is None or not isinstance(project.regions, ProjectRegions):
+            return
+        self._state = project.regions, machine.registry
+        if records := [record for record, _ in applied.records if record.project == PROJECT]:
+            usage_before = self._record_board(project.regions, machine.registry)
+            self._council_checks.on_entry(before, records, project.regions)
+            self._check_entry(before, usage_before, records)
+
+    def _look(self) -> None:
+        """Check the council, let its nodes vote, and do what its user would."""
+        super()._look()
+        council, has_seat = self._council, self._council_checks.has_seat
+        self._world.board.council = council
+        spares = [each.wanted_role for each in self._members if each.process and not has_seat(each.name)]
+        self._council_checks.now_and_then(council, spares)
+        if council.is_held or not (council.is_elected or list_open_roles(council)):
+            self._nodes.wake(RECOVERY_SECONDS)
+        if council.is_quarantined and not self._is_releasing:
+            self._is_releasing = True
+            self._start(self._release_quarantine())
+
+    # --- after the faults ---------------------------------------------------------------------------------------------
+
+    async def _replace_missing_agents(self) -> None:
+        """Start an agent for each required role whose holder is gone for good, or that is open."""
+        running = {key_of(each.name).principal for each in self._members}
+        for seat in self._council.seats:
+            if seat.principal not in running and (seat.is_required or seat.principal):
+                await self._start_member(seat.role)
+
+    async def _start_member(self, role: str) -> None:
+        (await self._add_member(f"{role}{len(self._terminals)}", role, 0, 1)).start()
+
+    async def _finish_the_tasks(self) -> None:
+        await super()._finish_the_tasks()
+        self._council_checks.at_the_end()
+
+    async def _help(self, name: str) -> None:
+        """Start a member for the optional role, drop a task whose role is mistyped, or help as in any other run."""
+        task = self._world.board.tasks[name]
+        if not self._guarantees.lacks_a_worker(task):
+            await self._person.help(name)
+        elif f"role:{UNKNOWN_ROLE}" in (task.labels or ()):
+            await self._person.step(self._person.board.drop, name, "no member has its role")
+        else:
+            await self._start_member(OPTIONAL_ROLE)
+            await self._wait_until(lambda: any(seat.role == OPTIONAL_ROLE for seat in self._council.members))
+
+    def _worker_labels(self) -> list[tuple[str, ...]]:
+        return [(f"role:{seat.role}",) for seat in self._council.members]
+
+    def _is_at_rest(self) -> bool:
+        council = self._council
+        is_present = all(seat.attendance is Attendance.AVAILABLE for seat in council.members)
+        is_ready = council.is_elected and not council.is_held and council.has_passed_trial(self._world.board.rules)
+        return is_present and is_ready and super()._is_at_rest()
+
+    def result(self, violation: Violation | None, took: float) -> Result:
+        result = super().result(violation, took)
+        told = Counter(result.told) + self._council_checks.counts
+        return msgspec.structs.replace(result, told=dict(sorted(told.items())))
