@@ -10,6 +10,8 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 
+import msgspec
+
 from chaos.simulation.agents.checks import attempt_of
 from chaos.simulation.agents.truth import Act, ProgramRun, World, key_of
 from swoosh.board_council import Attendance, BoardCouncil
@@ -77,7 +79,7 @@ class CouncilChecks:
             elif record.transition_name == "TASK_JUDGED" and record.signer not in (self._person, *self._roles):
                 self._broken(CouncilRule.GUARDS_DECIDE, f"an agent without a seat has judged {_get_task(record)}")
             elif record.transition_name == "CYCLE_WORK_ACCEPTED" and self._is_tide_open(record):
-                accepted += (record.logged_inputs or {}).get("submissions", ())
+                accepted += _list_input(record, "submissions")
         for name, task in self._world.board.tasks.items():
             old = before.tasks.get(name, task)
             if task.state == TaskState.ACCEPTED != old.state and not task.goal and name not in accepted:
@@ -91,14 +93,14 @@ class CouncilChecks:
 
     def _follow(self, record: WalRecord, regions: ProjectRegions) -> None:
         """Note how a step has changed the phase, the plan, the members and the submissions."""
-        step, inputs, council = record.transition_name, record.logged_inputs or {}, regions.council
+        step, council = record.transition_name, regions.council
         self.counts.update([_COUNTED[step]] if step in _COUNTED else [])
         if step in _PHASE_AFTER or step == "COUNCIL_QUORUM_CERT":
             self._phase, self._moved_at = _PHASE_AFTER.get(step, self._phase), self._world.now
         if step == "CYCLE_PLAN_LOCKED":
-            self._planned = list(inputs.get("tasks", ()))
+            self._planned = _list_input(record, "tasks")
         elif step == "CYCLE_WORK_ACCEPTED":
-            self._accepted = list(inputs.get("submissions", ()))
+            self._accepted = _list_input(record, "submissions")
         elif step == "CYCLE_REVIEW_OPENED" and any(run.is_running for run in self._list_runs(AttemptRole.WORK)):
             self.counts[DEADLINE] += 1
         elif step == "COUNCIL_QUORUM_CERT":
@@ -210,6 +212,10 @@ class CouncilChecks:
 
     def _list_runs(self, role: AttemptRole, task: str | None = None) -> list[ProgramRun]:
         return [run for run in self._world.runs if run.role is role and task in (None, run.task)]
+
+
+def _list_input(record: WalRecord, name: str) -> list[str]:
+    return msgspec.convert((record.logged_inputs or {}).get(name, ()), list[str])
 
 
 def _get_task(record: WalRecord) -> str:

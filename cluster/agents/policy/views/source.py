@@ -111,6 +111,8 @@ class BoardViewSource:
     def find_other_process_pools(self, role: AttemptRole) -> dict[str, AgentPool]:
         """Return the pools in this role that other processes run, keyed by the principal of their first agent."""
         pools, local = find_present_pools(self.snapshot.pools, role, self.now_ms), {agent.name for agent in self.agents}
+        if self.board.council:  # the workers of a member share its key, and have its name with a number
+            local = {name.rpartition("-")[0] for name in local}
         return {principal: pool for principal, pool in pools.items() if self.names.get(principal) not in local}
 
     def get_tasks_in_state(self, *states: str) -> dict[str, BoardTask]:

@@ -1,12 +1,16 @@
 """The page, the report and `swoosh tasks` tell the truth about a council on the board."""
 
+from dataclasses import replace
+
 import msgspec
 
 from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.reports.report import RunRecord, RunState, build_run_report, format_run_report
 from cluster.agents.policy.status.task_wording import explain_task_wait
+from cluster.agents.policy.views.agents import build_agent_rows
 from cluster.agents.policy.views.council import build_council_view
 from cluster.agents.policy.views.needs import BoardNeeds
+from cluster.agents.policy.views.source import AgentActivity, LocalAgent
 from tests.helpers.board_council import BoardCouncilStory, story_with
 
 
@@ -90,3 +94,11 @@ def test_a_stored_report_knows_the_cycle():
         "Cycle 1: WORK. Council: lead (alice), build (bob), test (carol).",
         "It waits for claims to 1 task.",
     ]
+
+
+def test_a_member_of_this_process_is_listed_by_its_agents_only():
+    story = story_with("api build")
+    names = {principal: name for name, principal in story.solo.principals.items()}
+    agents = [LocalAgent(name, AgentActivity.IDLE, 0) for name in ("bob-1", "bob-review-1")]
+    rows, total = build_agent_rows(replace(story.source, agents=agents, names=names), 10)
+    assert ([row.name for row in rows], total) == (["alice", "bob-1", "bob-review-1", "carol"], 4)
