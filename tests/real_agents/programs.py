@@ -42,10 +42,10 @@ def has_only_loopback() -> bool:
 def furnish(home: Path, name: str, model: Model) -> dict[str, str]:
     """Set up an agent in an empty home, to ask this model. Returns its whole environment."""
     assert has_only_loopback(), "real agents run only in a network without a way out; use `make test-agents`"
-    found, node = sorted(TOOLS.glob(PROGRAMS[name])), shutil.which("node")
-    assert found and node, f"{name} is not installed; `make test-agents` does that, and needs npm"
+    node = shutil.which("node")
+    assert node, "real agents need node and npm"
     (home / "bin").mkdir(parents=True)
-    (home / "bin" / name).symlink_to(found[0])
+    link_program(home, name)
     (home / "bin" / "node").symlink_to(node)
     script(home / "bin" / "systemd-inhibit", "exec cat")  # no test changes when this machine sleeps
     (home / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.invalid\n")
@@ -64,6 +64,13 @@ def furnish(home: Path, name: str, model: Model) -> dict[str, str]:
         "TZ": "UTC",
         "PATH": f"{home / 'bin'}:{Path(sys.executable).parent}:/usr/bin:/bin",
     }
+
+
+def link_program(home: Path, name: str) -> None:
+    """Put an agent on the PATH of a furnished home."""
+    found = sorted(TOOLS.glob(PROGRAMS[name]))
+    assert found, f"{name} is not installed; `make test-agents` does that, and needs npm"
+    (home / "bin" / name).symlink_to(found[0])
 
 
 def subscribe(name, monkeypatch):
