@@ -102,7 +102,7 @@ async def assert_other_origins_are_refused(url):
 
 async def test_its_lines_work_and_nothing_is_left_however_it_ends(user):
     dev = user.dev()
-    user.post("projects", name="hello", core_roles=[{"role_name": "developer"}])
+    user.post("projects", name="hello")  # its roles are those of the role file
     await assert_other_origins_are_refused(user.url)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(120)
@@ -150,3 +150,16 @@ def test_a_council_goes_through_a_cycle_without_a_review(user, agents):
         user.post("tasks/atlas.parser/claim", agent_id="ada")
         user.post("tasks/atlas.parser/complete", agent_id="ada", result="Done.")
     dev.wait_for_log_pattern("atlas: EXECUTION_SUBMITTED accepted", 400)
+
+
+@pytest.mark.extended
+def test_the_sample_turns_its_brief_into_merged_work_and_leaves_nothing(user):
+    dev = user.start("dev", "--sample", "--port", user.port)
+    dev.wait_for_log_pattern("Cycle 1 begins", 200)
+    user.type("swoosh dev --kill-leader")
+    dev.wait_for_log_pattern("(?s)The sample is finished: 6 tasks merged.*swoosh log\n", 400)
+    said = dev.read_log()
+    assert "Watch it:" in said and "rejects validate-urls" in said and "Traceback" not in said
+    assert "6 merges verified" in user.type("unset SWOOSH_ENDPOINTS\n" + said.partition("another terminal:\n\n")[2])
+    processes = descendants(dev)
+    assert dev.interrupt() == 0 and all(map(has_ended, processes)) and not user.files()

@@ -17,6 +17,7 @@ from cluster.agents.policy.plans.proposals import (
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.fields import check_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
+from tests.helpers.board_council import BoardCouncilStory
 from tests.helpers.secrets import A20
 
 BOARD = BoardSnapshot(TaskRules(), {"lexer": BoardTask("Lexer")})
@@ -39,6 +40,18 @@ def test_a_valid_proposal_is_tidied_and_gets_its_criteria_into_the_text():
         (ProposedTask("parser", "Café parser", text, ("lexer",), 0, ("rust",), ("src/", "a.py")),),
         [],
     )
+
+
+def test_a_task_may_be_for_a_role_that_a_member_holds():
+    def read_for(role, board):
+        return read_proposal(json.dumps({"tasks": [task("parser", role=role)]}).encode(), board, ())
+
+    board = BoardCouncilStory().board
+    tasks, faults = read_for("build", board)
+    assert (tasks[0].labels, faults) == (("role:build",), [])
+    assert json.loads(format_proposal_json(tasks))["tasks"][0]["role"] == "build"
+    assert "the role artist, which nobody holds; choose one of lead, build, test" in read_for("artist", board).faults[0]
+    assert "leave it out" in read_for("build", BOARD).faults[0]
 
 
 def test_the_example_in_the_prompt_is_valid():

@@ -1,0 +1,28 @@
+"""A council on the board pins and scans a commit without checking it out."""
+
+import pytest
+
+from cluster.agents.councils.interfaces import CommitMissing
+from cluster.worker.git_content import GitContent
+from swoosh.state import TaskRules
+from tests.helpers.secrets import pem
+from tests.helpers.workspaces import User
+
+
+async def test_the_hash_follows_the_files_and_a_key_is_found(tmp_path, monkeypatch):
+    user = User(tmp_path, monkeypatch)
+    content, rules = GitContent(await user.workspaces(), 60, print), TaskRules(base="main")
+
+    async def commit(script):
+        user.sh(f"{script}; git add -A; git commit -q --allow-empty -m Change")
+        return await content.find_source(rules)
+
+    first = await commit("true")
+    (user.top / "test.pem").write_text(pem())
+    with_key, without_key = await commit("ln -s readme link"), await commit("rm test.pem link")
+    hashes = [await content.hash_content(each) for each in (first, with_key, without_key)]
+    assert first != without_key and hashes[0] == hashes[2] != hashes[1]
+    assert {each.location for each in await content.scan(with_key)} == {"test.pem:1"}
+    assert not await content.scan(without_key)
+    with pytest.raises(CommitMissing):
+        await content.hash_content("https://git.example/atlas")
