@@ -101,7 +101,9 @@ class _PresenceAnnouncer:
         shortage, budget = self._pool.repository.shortage(), self._pool.shared.budget
         if self._first.member and budget and (hold := budget.find_hold_reason()):
             shortage = hold.reason  # or the cycle would wait for the member until its deadline
-        return decide_pool_presence(self._count_running_agents(), cooldown, shortage, now_ms)
+        return decide_pool_presence(
+            self._count_running_agents(), cooldown, shortage, now_ms, is_member=bool(self._first.member)
+        )
 
     async def _send_announcement(self, state: PoolPresence) -> None:
         first, was_listed = self._first, self._is_listed

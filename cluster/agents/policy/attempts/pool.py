@@ -215,11 +215,15 @@ class PoolPresence(Enum):
     GONE = auto()
 
 
-def decide_pool_presence(running: int, cooldown: Cooldown | None, shortage: str | None, now_ms: int) -> PoolPresence:
+def decide_pool_presence(
+    running: int, cooldown: Cooldown | None, shortage: str | None, now_ms: int, *, is_member: bool = False
+) -> PoolPresence:
     """Decide the status that a pool reports.
 
-    Agents that wait in vain, such as for a login, count as gone until their command works again.
+    Agents that wait in vain, such as for a login, count as gone until their command works again. A council's member
+    is back after each cooldown, since only a task can show that, and no plan is locked for a member that is gone.
     """
-    if not running or (cooldown and cooldown.is_waiting_futile):
+    is_cooling = cooldown is not None and cooldown.until_ms > now_ms
+    if not running or (cooldown and cooldown.is_waiting_futile and (is_cooling or not is_member)):
         return PoolPresence.GONE
-    return PoolPresence.PAUSED if shortage or (cooldown and cooldown.until_ms > now_ms) else PoolPresence.AVAILABLE
+    return PoolPresence.PAUSED if shortage or is_cooling else PoolPresence.AVAILABLE

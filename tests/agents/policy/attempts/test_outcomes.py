@@ -1,5 +1,7 @@
 """What a run means for its task, and when a command that cannot work pauses its agents."""
 
+from functools import partial
+
 import pytest
 
 from cluster.agents.policy.attempts import outcomes
@@ -9,6 +11,7 @@ from cluster.agents.policy.attempts.availability import (
     CommandAvailability,
 )
 from cluster.agents.policy.attempts.outcomes import AttemptCircumstances, ReadyForSubmissionGate
+from cluster.agents.policy.attempts.pool import PoolPresence, decide_pool_presence
 from cluster.agents.policy.attempts.replies import ReviewerApproval, ReviewerRejection
 from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, CommandExit, FinishedAgentRun
 from swoosh.client.tasks import BoardSnapshot, Ending
@@ -115,6 +118,13 @@ def test_pauses_double_up_to_half_an_hour():
 def test_only_a_person_can_help_with_a_login_but_a_limit_ends_by_itself():
     assert [pauses(LOGIN, times)[1].is_waiting_futile for times in (2, 3)] == [False, True]
     assert not pauses(LIMIT, 100)[1].is_waiting_futile
+
+
+def test_a_member_that_waits_for_a_login_is_available_after_each_cooldown():
+    cooldown = pauses(LOGIN, 3)[1]
+    at = partial(decide_pool_presence, 1, cooldown, None)
+    assert at(cooldown.until_ms - 1, is_member=True) is at(cooldown.until_ms) is PoolPresence.GONE
+    assert at(cooldown.until_ms, is_member=True) is PoolPresence.AVAILABLE
 
 
 @pytest.mark.parametrize(
