@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from chaos.live import find_free_port
 from tests.docs.pages import blocks
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
@@ -79,3 +80,16 @@ async def test_a_design_brief_ends_as_pull_requests(found, machine, tmp_path):
     assert "> Writes the manual." in (tmp_path / "prompt-manual").read_text()
     until("both submissions", lambda: admin.sh(f"swoosh log {project}").count("CYCLE_SUBMITTED") == 2, *everybody)
     assert "issue-1" not in admin.sh(f"swoosh tasks --all {project}")
+
+
+def test_the_council_of_swoosh_up_opens_pull_requests(machine, tmp_path):
+    gitea = shared_gitea()
+    atlas = gitea.new_repository(private=True)
+    ada = machine("ada", work=WORK.format(folder=tmp_path, plan=json.dumps(PLAN)))
+    ada.clone(atlas.remote, atlas.remote_of("ada"))
+    (ada.top / "roles.yaml").write_text(ROLES)
+    (ada.top / "BRIEF.md").write_text("Parse dates, and describe that.\n")
+    up = f"swoosh up --roles roles.yaml --agent claude --yes --forge --sandbox off --port {find_free_port()}"
+    ada.starts(up, GITEA_TOKEN=gitea.new_token("ada"))
+    until("both pull requests", lambda: len(atlas.pulls()) == 2, ada)
+    until("both submissions", lambda: ada.sh("swoosh log").count("CYCLE_SUBMITTED") == 2, ada)
