@@ -139,7 +139,8 @@ def test_the_limit_of_files_rises_as_far_as_the_kernel_lets_it(monkeypatch):
 
 
 def test_on_macos_a_helper_process_ends_when_its_node_is_killed(tmp_path):
-    helper = "import time, cluster.runtime.system as s; s.exit_when_parent_dies(); print(s.IS_LINUX, flush=True); time.sleep(600)"
+    helper = "import time, cluster.runtime.system as s; s.exit_when_parent_dies()"
+    helper += "; print(s.IS_LINUX, flush=True); time.sleep(600)"
     node = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {helper!r}])"
     with subprocess.Popen(
         [sys.executable, "-c", node], stdout=-1, env=os.environ | macos.variables(tmp_path)

@@ -46,7 +46,7 @@ _VERDICTS = {
     "REQUEST_CHANGES": ReviewKind.CHANGES_REQUESTED,
     "COMMENT": ReviewKind.COMMENTED,
 }
-_ACTIONS_JOB = re.compile(r"/actions/runs/\d+/jobs/\d+$")
+_ACTIONS_JOB = re.compile(r"/actions/runs/(\d+)/jobs/\d+$")
 _ACTIONS_STATES = {"Has been cancelled": ForgeCheckState.STOPPED, "Has been skipped": ForgeCheckState.NEUTRAL}
 _EDIT_TIME = re.compile(r'datetime="([^"]+)"')
 
@@ -253,8 +253,13 @@ class GiteaClient(GitHubStyleClient):
         Correct Gitea Actions, which reports cancelled jobs as failed and skipped as passed.
         """
         return [
-            replace(each, state=_ACTIONS_STATES.get(each.summary, each.state))
-            if _ACTIONS_JOB.search(each.url or "")
+            replace(
+                each,
+                state=_ACTIONS_STATES.get(each.summary, each.state),
+                workflow_run=int(job[1]),
+                started_ms=each.at_ms,  # a status does not say when its job began
+            )
+            if (job := _ACTIONS_JOB.search(each.url or ""))
             else each
             for each in await self._read_statuses(commit)
         ]

@@ -75,6 +75,11 @@ query($owner: String!, $name: String!, $number: Int!) {
     }
   }
 }"""
+_RULES_WITHOUT_UNNAMED_CHECKS = {
+    *("required_status_checks", "required_signatures", "required_linear_history", "pull_request", "merge_queue"),
+    *("creation", "update", "deletion", "non_fast_forward"),
+}
+"""Types of rules that are known to require no check beyond the named ones. With any other type, every check counts."""
 _PROTECTION = """
 query($owner: String!, $name: String!, $ref: String!) {
   repository(owner: $owner, name: $name) { ref(qualifiedName: $ref) { refUpdateRule { requiresSignatures } } }
@@ -119,11 +124,12 @@ class GitHubClient(GitHubStyleClient):
 
     async def branch_rules(self, branch: str) -> BranchRules:
         """Read a branch's rules, both from rulesets and from the older branch protection."""
-        checks, is_signed, unread = list[str](), False, None
+        checks, is_signed, unread, has_other_rules = list[str](), False, None, False
         try:
             for rule in await self._read_rulesets(branch):
                 checks += (each["context"].text for each in rule["parameters"]["required_status_checks"].objects)
                 is_signed |= rule["type"].text == "required_signatures"
+                has_other_rules |= rule["type"].text not in _RULES_WITHOUT_UNNAMED_CHECKS
             protection = (await self._http.get(f"/branches/{quote(branch)}"))["protection"]
             if protection["required_status_checks"]["enforcement_level"].text != "off":
                 checks += protection["required_status_checks"]["contexts"].strings
@@ -136,7 +142,8 @@ class GitHubClient(GitHubStyleClient):
             checks, unread = [], UnreadableRules.ALL
         right = "read access to Administration" if unread is UnreadableRules.SIGNATURES else "read access to Contents"
         forbidden = RulesForbidden.create(unread, self._http.name, branch, right) if unread else None
-        return BranchRules(tuple(dict.fromkeys(checks)), is_signed, forbidden=forbidden)
+        names = tuple(dict.fromkeys(checks))
+        return BranchRules(names, is_signed, forbidden=forbidden, may_require_other_checks=has_other_rules)
 
     async def _read_rulesets(self, branch: str) -> list[LenientJson]:
         try:

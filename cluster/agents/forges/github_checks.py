@@ -1,7 +1,8 @@
 """Reads GitHub's check runs, and completes them with data from the workflow runs of GitHub Actions.
 
 A job with ``continue-on-error`` is an ordinary failed check run, in a workflow run that succeeds. A workflow run that
-waits for approval, or could not start, has no check runs at all.
+waits for approval, or could not start, has no check runs at all. A job whose runner was lost or could not be set up has
+the conclusion ``failure`` too, and only its steps show the difference.
 """
 
 from __future__ import annotations
@@ -18,8 +19,11 @@ _CONCLUSIONS = {
     "success": ForgeCheckState.PASSED,
     "failure": ForgeCheckState.FAILED,
     "action_required": ForgeCheckState.AWAITS_APPROVAL,
-    **dict.fromkeys(("cancelled", "timed_out", "stale", "startup_failure"), ForgeCheckState.STOPPED),
+    **dict.fromkeys(("neutral", "skipped"), ForgeCheckState.NEUTRAL),
 }
+"""A check run with any other conclusion is stopped."""
+_SETUP_STEP = 1
+"""The number of a job's first step, in which GitHub prepares the runner."""
 _WITHOUT_JOBS = ("action_required", "startup_failure")
 
 
@@ -29,11 +33,7 @@ async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
         runs = await http.list_items(f"/commits/{commit}/check-runs", member="check_runs")
     except Forbidden:  # a fine-grained token cannot be given the permission Checks
         workflows = _select_latest_runs(await _read_workflow_runs(http, commit))
-        jobs = [
-            _parse_job(job, workflow)
-            for workflow in workflows
-            for job in await http.list_items(f"/actions/runs/{workflow['id'].number}/jobs", member="jobs")
-        ]
+        jobs = [_parse_job(job, workflow) for workflow in workflows for job in await _read_jobs(http, workflow)]
         return jobs + _checks_for_jobless_workflows(workflows)
     try:
         all_workflows = await _read_workflow_runs(http, commit)
@@ -44,18 +44,37 @@ async def read_check_runs(http: ForgeHttp, commit: str) -> list[ForgeCheck]:
         {each["check_suite_id"].number: each for each in all_workflows},
         [],
     )
+    failed_suites = {run["check_suite"]["id"].number for run in runs if run["conclusion"].text == "failure"}
+    jobs_by_id = {
+        job["id"].number: job
+        for workflow in workflows
+        if workflow["check_suite_id"].number in failed_suites and workflow["conclusion"].text != "success"
+        for job in await _read_jobs_if_allowed(http, workflow)
+    }
     for run in runs:
         if run["app"]["slug"].text != "github-actions":
             checks.append(_parse_check_run("check", run))
         elif (workflow := by_suite.get(run["check_suite"]["id"].number)) is None:
             checks.append(_parse_check_run("job", run))
         elif workflow in workflows:
-            checks.append(_parse_job(run, workflow))
+            checks.append(_parse_job(jobs_by_id.get(run["id"].number, run), workflow))
     return checks + _checks_for_jobless_workflows(workflows)
 
 
 async def _read_workflow_runs(http: ForgeHttp, commit: str) -> list[LenientJson]:
     return await http.list_items("/actions/runs", {"head_sha": commit}, member="workflow_runs")
+
+
+async def _read_jobs(http: ForgeHttp, workflow: LenientJson) -> list[LenientJson]:
+    return await http.list_items(f"/actions/runs/{workflow['id'].number}/jobs", member="jobs")
+
+
+async def _read_jobs_if_allowed(http: ForgeHttp, workflow: LenientJson) -> list[LenientJson]:
+    """Read the jobs of a workflow run, which unlike check runs list their steps. Return none if the token may not."""
+    try:
+        return await _read_jobs(http, workflow)
+    except (Forbidden, NotFound):
+        return []
 
 
 def _select_latest_runs(workflows: list[LenientJson]) -> list[LenientJson]:
@@ -65,10 +84,17 @@ def _select_latest_runs(workflows: list[LenientJson]) -> list[LenientJson]:
 
 
 def _parse_job(run: LenientJson, workflow: LenientJson) -> ForgeCheck:
-    check, result = _parse_check_run("job", run), workflow["conclusion"].text
+    check = replace(_parse_check_run("job", run), workflow_run=workflow["id"].number)
     if check.state is not ForgeCheckState.FAILED:
         return check
-    return replace(check, may_fail={"success": MayFail.YES, "": MayFail.NOT_YET_KNOWN}.get(result, MayFail.NO))
+    may_fail = {"success": MayFail.YES, "": MayFail.NOT_YET_KNOWN}.get(workflow["conclusion"].text, MayFail.NO)
+    if "steps" in run.members and not any(map(_is_own_failed_step, run["steps"].objects)):
+        return replace(check, state=ForgeCheckState.STOPPED, may_fail=may_fail, summary="none of its own steps failed")
+    return replace(check, may_fail=may_fail)
+
+
+def _is_own_failed_step(step: LenientJson) -> bool:
+    return step["conclusion"].text == "failure" and step["number"].number != _SETUP_STEP
 
 
 def _checks_for_jobless_workflows(workflows: list[LenientJson]) -> list[ForgeCheck]:
@@ -81,7 +107,7 @@ def _checks_for_jobless_workflows(workflows: list[LenientJson]) -> list[ForgeChe
 
 def _parse_check_run(kind: str, run: LenientJson) -> ForgeCheck:
     """Parse a check run. The check run of a job has the same number as the job."""
-    output, state = run["output"], _CONCLUSIONS.get(run["conclusion"].text, ForgeCheckState.NEUTRAL)
+    output, state = run["output"], _CONCLUSIONS.get(run["conclusion"].text, ForgeCheckState.STOPPED)
     return ForgeCheck(
         id=f"{kind}-{run['id'].number}",
         name=run["name"].text or kind,
@@ -89,4 +115,5 @@ def _parse_check_run(kind: str, run: LenientJson) -> ForgeCheck:
         at_ms=run["completed_at"].time_ms or run["started_at"].time_ms,
         summary="\n".join(filter(None, (output["title"].text, output["summary"].text))),
         url=run["html_url"].text or None,
+        started_ms=run["started_at"].time_ms,
     )

@@ -25,8 +25,9 @@ _STATUSES = {
     "success": ForgeCheckState.PASSED,
     "pending": ForgeCheckState.PENDING,
     "failure": ForgeCheckState.FAILED,
-    "error": ForgeCheckState.FAILED,
+    **dict.fromkeys(("warning", "skipped"), ForgeCheckState.NEUTRAL),
 }
+"""A status in any other state is stopped. That includes ``error``, which says that the check itself went wrong."""
 
 
 class GitHubStyleClient(ForgeClient):
@@ -159,7 +160,7 @@ class GitHubStyleClient(ForgeClient):
             ForgeCheck(
                 id=f"status-{commit}-{each['id'].number}",
                 name=each["context"].text or "status",
-                state=_STATUSES.get(each["state"].text or each["status"].text, ForgeCheckState.NEUTRAL),
+                state=_STATUSES.get(each["state"].text or each["status"].text, ForgeCheckState.STOPPED),
                 at_ms=each["created_at"].time_ms,
                 summary=each["description"].text,
                 url=self._make_absolute_url(each["target_url"].text),

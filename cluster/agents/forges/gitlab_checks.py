@@ -20,10 +20,8 @@ _STATES = {
     "manual": ForgeCheckState.AWAITS_APPROVAL,
     **dict.fromkeys(("canceled", "canceling"), ForgeCheckState.STOPPED),
 }
-_INFRASTRUCTURE_FAILURES = (
-    *("job_execution_timeout", "stuck_or_timeout_failure", "runner_system_failure", "runner_unsupported"),
-    *("scheduler_failure", "ci_quota_exceeded", "no_matching_runner", "data_integrity_failure"),
-)
+_SCRIPT_FAILURE = "script_failure"
+"""The only reason for a job's failure that can be the work's. GitLab adds and renames the others between versions."""
 _CACHED_REASONS_MAX = 4_096
 
 
@@ -84,18 +82,21 @@ class GitLabChecks:
     async def _parse_status(self, status: LenientJson) -> ForgeCheck:
         state, number = _STATES.get(status["status"].text, ForgeCheckState.PENDING), status["id"].number
         may_fail = MayFail.YES if status["allow_failure"] else MayFail.NO
-        if (state, may_fail) == (ForgeCheckState.FAILED, MayFail.NO) and await self._read_failure_reason(
-            number
-        ) in _INFRASTRUCTURE_FAILURES:
-            state = ForgeCheckState.STOPPED
+        summary = status["description"].text
+        if (state, may_fail) == (ForgeCheckState.FAILED, MayFail.NO):
+            reason = await self._read_failure_reason(number)
+            if reason and reason != _SCRIPT_FAILURE:
+                state, summary = ForgeCheckState.STOPPED, reason
         return ForgeCheck(
             id=f"job-{number}",
             name=status["name"].text or "status",
             state=state,
             at_ms=status["finished_at"].time_ms or status["created_at"].time_ms,
-            summary=status["description"].text,
+            summary=summary,
             url=status["target_url"].text or f"{self._address.site}/{quote(self._address.path)}/-/jobs/{number}",
             may_fail=may_fail,
+            workflow_run=status["pipeline_id"].number or None,
+            started_ms=status["started_at"].time_ms,
         )
 
     async def _read_failure_reason(self, job: int) -> str:

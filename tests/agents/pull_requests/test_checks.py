@@ -68,6 +68,54 @@ async def test_only_required_checks_count_and_those_also_if_they_may_fail(team):
     assert "coverage" not in team.task("parser").reasons[-1]
 
 
+@every_server
+def test_a_job_that_fails_outside_its_own_script_waits_for_a_person(server):
+    async def run(team):
+        request = await delivered(team)
+        team.forge.set_status(request.head, "no_runner", "tests", log="")
+        await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
+        assert "for an unknown reason (tests)" in text_of(team, MergerProblem.PULL_REQUEST_BLOCKED)
+
+    on_virtual_time(run, server=server)
+
+
+@pytest.mark.parametrize("state", ["error", "a_new_state"])
+def test_a_status_that_is_no_plain_failure_waits_for_a_person(state):
+    async def run(team):
+        team.forge.set_status((await delivered(team)).head, state, "tests")
+        await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
+
+    on_virtual_time(run, server=GitHubServer)
+
+
+@pytest.mark.parametrize("rule", ["workflows", "a_new_rule"])
+def test_every_check_counts_if_a_rule_may_require_more_than_the_named_ones(rule):
+    async def run(team):
+        team.forge.require("main", ["tests"])
+        team.forge.protections["main"].other_rules = (rule,)
+        team.forge.set_status((await delivered(team)).head, "failure", "licences", log="No header")
+        await team.until_state("parser", "OPEN")
+        assert "No header" in team.task("parser").reasons[-1]
+
+    on_virtual_time(run, server=GitHubServer)
+
+
+@pytest.mark.parametrize("server", [GitHubServer, FineGrained])
+def test_a_job_that_sums_up_others_is_judged_by_them(server):
+    async def run(team):
+        team.forge.require("main", ["all-green"])
+        request = await delivered(team)
+        team.forge.set_status(request.head, "no_runner", "tests", log="", run=1)
+        team.forge.set_status(request.head, "failure", "all-green", log="Some jobs failed", run=1)
+        await stays(team, MergerProblem.PULL_REQUEST_BLOCKED)
+        team.forge.set_status(request.head, "failure", "tests", log="test_total: 3 is not 4", run=1)
+        team.forge.set_status(request.head, "failure", "all-green", log="Some jobs failed", run=1)
+        await team.until_state("parser", "OPEN")
+        assert "test_total" in team.task("parser").reasons[-1] and team.task("parser").failures == 1
+
+    on_virtual_time(run, server=server)
+
+
 @story
 async def test_if_the_rules_cannot_be_read_that_is_said_once_and_every_check_counts(team):
     team.forge.require("main", ["tests"], is_ruleset=False)

@@ -12,6 +12,7 @@ REPOSITORY_ID = 7
 _EVENTS = {"label": "labeled", "unlabel": "unlabeled", "close": "closed", "reopen": "reopened", "title": "renamed"}
 _EVENTS |= {"enqueue": "added_to_merge_queue", "dequeue": "removed_from_merge_queue"}
 _WITHOUT_JOBS = {"unapproved": "action_required", "invalid": "startup_failure"}
+_CONCLUSIONS = {"timed_out": "cancelled", "no_runner": "failure"}
 _JOB_STATUSES = {"pending": "in_progress", "waiting": "waiting"}
 _STATES = {
     "approve": "APPROVED",
@@ -110,7 +111,7 @@ class GitHubServer(ForgeServer):
             "id": status.id,
             "name": status.name,
             "status": _JOB_STATUSES.get(status.state, "completed"),
-            "conclusion": status.state.replace("timed_out", "cancelled") if is_done else None,
+            "conclusion": _CONCLUSIONS.get(status.state, status.state) if is_done else None,
             "started_at": time_of(status.at_ms),
             "completed_at": time_of(status.at_ms) if is_done else None,
             "html_url": f"{self.url}/actions/runs/1/job/{status.id}",
@@ -156,6 +157,7 @@ class GitHubServer(ForgeServer):
             required = {"required_status_checks": [{"context": name} for name in found.checks]}
             rules += [{"type": "required_status_checks", "parameters": required}] if found.checks else []
             rules += [{"type": "required_signatures"}] if found.signed else []
+            rules += [{"type": kind} for kind in found.other_rules]
         self.paged(call, rules)
 
     @route("GET", "~/branches/(.+)")
@@ -343,6 +345,7 @@ class GitHubServer(ForgeServer):
         """A job that may fail does not fail its run."""
         jobs = [each for each in self.statuses if each.run == number]
         states = {each.state for each in jobs if not (each.may_fail and each.state == "failure")}
+        states = {"failure" if each == "no_runner" else each for each in states}
         ends = {
             **_WITHOUT_JOBS,
             "failure": "failure",
@@ -390,7 +393,12 @@ class GitHubServer(ForgeServer):
     @route("GET", r"~/actions/runs/(\d+)/jobs")
     def get_jobs(self, call, run):
         jobs = (each for each in self.statuses if each.run == int(run) and each.state not in _WITHOUT_JOBS)
-        self.paged(call, jobs, self._job, member="jobs")
+        self.paged(call, jobs, self._job_with_steps, member="jobs")
+
+    def _job_with_steps(self, status):
+        job = self._job(status)
+        steps = [{"number": 1, "conclusion": "success"}, {"number": 2, "conclusion": job["conclusion"]}]
+        return job | {"steps": [] if status.state == "no_runner" else steps}
 
     @route("GET", r"~/actions/jobs/(\d+)/logs")
     def get_log(self, call, job):

@@ -17,7 +17,7 @@ _ITEM = r"~/(issues|merge_requests)/(\d+)"
 _EDITS = {"title": "changed title from **one** to **another**", "text": "changed the description"}
 _VERDICTS = {"approve": "approved this merge request", "request_changes": "requested changes"}
 _STATUSES = {"pending": "running", "success": "success", "failure": "failed", "cancelled": "canceled"}
-_STATUSES |= {"timed_out": "failed", "waiting": "manual", "unapproved": "manual"}
+_STATUSES |= {"timed_out": "failed", "no_runner": "failed", "waiting": "manual", "unapproved": "manual"}
 time_of = partial(server.time_of, timespec="milliseconds")
 
 
@@ -324,7 +324,8 @@ class GitLabServer(ForgeServer):
     @route("GET", r"~/jobs/(\d+)")
     def get_job(self, call, number):
         job = self._job(number)
-        reason = {"failure": "script_failure", "timed_out": "job_execution_timeout"}.get(job.state)
+        reasons = {"failure": "script_failure", "timed_out": "job_execution_timeout", "no_runner": "a_new_reason"}
+        reason = reasons.get(job.state)
         return {"id": job.id, "status": _STATUSES[job.state]} | ({"failure_reason": reason} if reason else {})
 
     @route("GET", r"~/jobs/(\d+)/trace")

@@ -100,6 +100,7 @@ class Protection:
     checks: tuple[str, ...] = ()
     signed: bool = False
     is_ruleset: bool = True
+    other_rules: tuple[str, ...] = ()
 
 
 class ForgeModel:
@@ -269,8 +270,8 @@ class ForgeModel:
     def set_status(self, commit, state, name="ci", summary="", url="", *, log=None, may_fail=False, run=None):
         """It replaces an earlier status of this name, unless that is of another `run`.
 
-        `state` is pending, success or failure. A job may also be cancelled, timed_out, waiting (for a person to let it
-        run), or unapproved or invalid (with all of its workflow).
+        `state` is pending, success or failure. A job may also be cancelled, timed_out, no_runner, waiting (for a person
+        to let it run), or unapproved or invalid (with all of its workflow).
         """
         number = next(self._ids)
         kept = (

@@ -46,12 +46,15 @@ class BranchRules:
         required_checks: the names of the checks that must pass. GitLab names none, since it requires a whole pipeline.
         are_patterns: whether those names are glob patterns, as at Gitea.
         forbidden: set if the token may not read all rules, so that there may be more.
+        may_require_other_checks: whether another rule, such as a required workflow, may depend on checks that are not
+            named in ``required_checks``.
     """
 
     required_checks: tuple[str, ...] = ()
     requires_signatures: bool = False
     are_patterns: bool = False
     forbidden: RulesForbidden | None = None
+    may_require_other_checks: bool = False
 
     def requires(self, check: str) -> bool:
         """Return whether the check with this name must pass."""

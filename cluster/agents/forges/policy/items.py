@@ -197,7 +197,8 @@ class ForgeCheckState(Enum):
     FAILED = auto()
     NEUTRAL = auto()
     STOPPED = auto()
-    """The check has timed out, was cancelled, or could not run. GitHub Actions reports the first two alike."""
+    """The check has ended without a result about the work: it has timed out, was cancelled, could not run, or has
+    ended in a way that SWOOSH does not know."""
     AWAITS_APPROVAL = auto()
 
 
@@ -214,7 +215,8 @@ class MayFail(Enum):
 class ForgeCheck:
     """The latest run of one commit status, check run or CI job. A new run has a new ``id``.
 
-    With ``is_workflow``, it stands for a whole workflow whose jobs have not been created.
+    With ``is_workflow``, it stands for a whole workflow whose jobs have not been created. ``workflow_run`` numbers the
+    run of the workflow or pipeline that a job belongs to, and ``started_ms`` is when the job began.
     """
 
     id: str
@@ -225,3 +227,10 @@ class ForgeCheck:
     url: str | None = None
     may_fail: MayFail = MayFail.NO
     is_workflow: bool = False
+    workflow_run: int | None = None
+    started_ms: int = 0
+
+    def may_depend_on(self, other: ForgeCheck) -> bool:
+        """Return whether this job began after ``other`` had ended in the same run, as a summing job does."""
+        is_same_run = self.workflow_run is not None and self.workflow_run == other.workflow_run
+        return is_same_run and self.id != other.id and other.at_ms <= self.started_ms

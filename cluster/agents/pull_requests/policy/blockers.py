@@ -87,7 +87,8 @@ def _build_base_failure_warning(blocked: Mapping[str, PullBlockers]) -> MergeWar
 def _build_blocked_pull_warning(name: str, blockers: PullBlockers) -> MergeWarning:
     pull, causes, advice = blockers.pull, [], []
     if stopped := [each for each in blockers.held_up if each.state is ForgeCheckState.STOPPED]:
-        causes.append(f"a check has timed out, was cancelled or could not run ({_format_check_names(*stopped)})")
+        names = _format_check_names(*stopped)
+        causes.append(f"a check has timed out, was cancelled, could not run, or failed for an unknown reason ({names})")
         advice.append(_RERUN_CHECK_ADVICE)
     if waiting := [each for each in blockers.held_up if each.state is ForgeCheckState.AWAITS_APPROVAL]:
         causes.append(f"a check waits for a person to approve or start it ({_format_check_names(*waiting)})")
@@ -97,7 +98,7 @@ def _build_blocked_pull_warning(name: str, blockers: PullBlockers) -> MergeWarni
         causes.append(f"it was removed from the merge queue{why}")
         advice.append("Add it to the queue again, or request changes.")
     links = (
-        f"{format_actor_name(each.name)}: {to_short_line(each.url)}"
+        f"{format_actor_name(each.name)}: {to_short_line(each.url)} {to_short_line(each.summary)}".rstrip()
         for each in blockers.held_up[:_LISTED_NAMES_MAX]
         if each.url
     )

@@ -1,6 +1,7 @@
 """Decides which checks at a forge count, and whether the agent or a person must deal with those that have not passed.
 
-The checks that the base branch requires count. If it requires none, all count except jobs that are allowed to fail.
+The checks that the base branch requires count. If it names none, or may require more than it names, all count except
+jobs that are allowed to fail. A job that only sums up others is judged by those others.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class UnpassedChecks:
     Attributes:
         failed: were broken by the work, so the agent must fix them.
         failed_on_base: fail on the base branch too.
-        held_up: were stopped, or wait for approval.
+        held_up: were stopped, or wait for approval. A person must look at them.
     """
 
     failed: tuple[ForgeCheck, ...] = ()
@@ -70,8 +71,12 @@ def has_problem_checks(checks: Iterable[ForgeCheck]) -> bool:
 
 
 def select_counted_failures(checks: Sequence[ForgeCheck], rules: BranchRules) -> list[ForgeCheck]:
-    """Return the failed checks that count under the branch's rules."""
-    return [each for each in checks if each.state is ForgeCheckState.FAILED and _is_counted_check(each, checks, rules)]
+    """Return the failed checks that count under the branch's rules, each after the failed jobs that it may sum up."""
+    counted = (
+        each for each in checks if each.state is ForgeCheckState.FAILED and _is_counted_check(each, checks, rules)
+    )
+    with_causes = (each for check in counted for each in (*_list_possible_causes(check, checks), check))
+    return list(dict.fromkeys(each for each in with_causes if each.state is ForgeCheckState.FAILED))
 
 
 def classify_unpassed_checks(checks: Sequence[ForgeCheck], rules: BranchRules, below: BaselineChecks) -> UnpassedChecks:
@@ -80,22 +85,35 @@ def classify_unpassed_checks(checks: Sequence[ForgeCheck], rules: BranchRules, b
     A failure that a dependency shares is left to that dependency's agent.
     """
     failed, failed_on_base = [], []
+    held_up = [each for each in checks if _is_check_stalled(each, checks) and _is_counted_check(each, checks, rules)]
     unsettled = {
         each.name for each in below.dependencies if each.state in (ForgeCheckState.FAILED, ForgeCheckState.PENDING)
     }
     for each in select_counted_failures(checks, rules):
-        on_base = below.get_state_on_base(each.name)
-        if on_base is ForgeCheckState.FAILED:
+        on_base, causes = below.get_state_on_base(each.name), _list_possible_causes(each, checks)
+        if causes and all(cause.state is not ForgeCheckState.FAILED for cause in causes):
+            held_up += (cause for cause in causes if cause not in held_up)
+        elif on_base is ForgeCheckState.FAILED:
             failed_on_base.append(each)
         elif on_base is not ForgeCheckState.PENDING and each.name not in unsettled:
             failed.append(each)
-    held_up = (each for each in checks if _is_check_stalled(each, checks) and _is_counted_check(each, checks, rules))
     return UnpassedChecks(tuple(failed), tuple(failed_on_base), tuple(held_up))
 
 
+def _list_possible_causes(check: ForgeCheck, checks: Sequence[ForgeCheck]) -> list[ForgeCheck]:
+    """List the jobs that had failed or were stopped before the failed job ``check`` began in the same run."""
+    return [
+        each
+        for each in checks
+        if check.may_depend_on(each)
+        and each.may_fail is not MayFail.YES
+        and each.state in (ForgeCheckState.FAILED, ForgeCheckState.STOPPED)
+    ]
+
+
 def _is_counted_check(check: ForgeCheck, checks: Sequence[ForgeCheck], rules: BranchRules) -> bool:
-    if not rules.required_checks:
-        return check.may_fail is MayFail.NO
+    if not rules.required_checks or rules.may_require_other_checks:
+        return check.may_fail is MayFail.NO or rules.requires(check.name)
     if check.is_workflow:  # its jobs have no names yet, so it counts if a required one is missing
         return not {each.name for each in checks}.issuperset(rules.required_checks)
     return rules.requires(check.name)
