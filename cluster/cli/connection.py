@@ -31,7 +31,8 @@ from swoosh.client.client import normalize_endpoint
 from swoosh.client.local_reads import LoopbackTransport, is_plain_loopback_url
 
 START_SECONDS, START_PAUSE_SECONDS = 30.0, 0.1
-"""How much longer a command waits for nodes that must start first, and how often it asks them."""
+"""How much longer than its --timeout a command waits for nodes that must start first, and how often it asks them."""
+UNLIMITED_SECONDS = 365 * 86_400.0
 
 T = TypeVar("T")
 
@@ -43,7 +44,7 @@ class CommandConnection:
     ``timeout`` is in seconds, for the whole command.
 
     ``own_nodes`` is set if the cluster belongs to the repository that contains the current folder, and its nodes are
-    there.
+    there. If they must start first, the command waits for as long as they live, unless ``is_timeout_given``.
     """
 
     endpoints: tuple[str, ...]
@@ -51,6 +52,7 @@ class CommandConnection:
     timeout: float
     token: str | None = None
     own_nodes: NodesOnDemand | None = None
+    is_timeout_given: bool = True
 
     @property
     def is_stopped(self) -> bool:
@@ -67,7 +69,8 @@ class CommandConnection:
         if self.own_nodes is None:
             return Client(self.endpoints, key=key, policy=policy, transport=LoopbackTransport(bearer=self.token))
         if may_start and self.is_stopped:
-            policy = Policy(self.timeout + START_SECONDS, policy.attempt, pause_max=START_PAUSE_SECONDS)
+            budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
+            policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
         transport = NodeStartingTransport(self.own_nodes, self.token, may_start=may_start)
         return Client(self.endpoints, key=key, policy=policy, transport=transport)
 
@@ -169,7 +172,8 @@ def connection_options(command: CommandFunction) -> CommandFunction:
             nodes = find_own_nodes(click.get_current_context())
         except CopiedRepositoryError as error:
             exit_with_error(str(error))
-        result = command(CommandConnection(endpoints, output, timeout, token, nodes), **arguments)
+        is_given = click.get_current_context().get_parameter_source("timeout") is not ParameterSource.DEFAULT
+        result = command(CommandConnection(endpoints, output, timeout, token, nodes, is_given), **arguments)
         if nodes and nodes.are_in_use and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
             print_message("`swoosh up` is not running. Agents and merges go on when you start it.")
         return result

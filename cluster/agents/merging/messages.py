@@ -23,7 +23,7 @@ from cluster.agents.receipts.writing import (
     list_uncertified_names,
 )
 from swoosh.client import Board
-from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
+from swoosh.state import AttemptRole, BoardTask, Check, MergeWarning, TaskRules
 
 
 class BatchItem(NamedTuple):
@@ -116,6 +116,7 @@ class MergeMessageWriter:
         ]
         if task.submitted_as:
             trailers.append(("Done-as", task.submitted_as))
+        trailers += (("Written-by", sanitize_for_forge(to_one_line(each))) for each in _list_earlier_authors(task))
         for principal in get_real_review_verdicts(task):
             trailers.append(("Approved-by", to_one_line(self._registry.name(principal))))
             if role := task.verdicts[principal].role:
@@ -125,6 +126,16 @@ class MergeMessageWriter:
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))
         lines = "\n".join(f"{key}: {value}" for key, value in trailers)
         return f"Merge task {name}: {title}\n\n{lines}"
+
+
+def _list_earlier_authors(task: BoardTask) -> list[str]:
+    """List the other agents whose work is in the submission. The one that submitted it may only have resolved a
+    conflict.
+    """
+    work = (
+        each for each in task.attempts or () if each.role == AttemptRole.WORK and each.owner in (task.authors or ())
+    )
+    return list(dict.fromkeys(each.agent for each in work if each.agent != task.agent))
 
 
 def _format_checked_trailer(check: BatchCheck, position: int) -> str:

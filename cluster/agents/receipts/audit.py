@@ -33,7 +33,7 @@ from cluster.agents.receipts.verify import ApprovalKind, AuditedMerge, AuditFail
 from swoosh.principal import CANONICAL_PREFIX
 
 MERGER_EMAIL = "swoosh@swoosh.invalid"
-_TRAILER = re.compile(r"^(Task|Done-by|Approved-by): (.+)$", re.MULTILINE)
+_TRAILER = re.compile(r"^(Task|Done-by|Written-by|Approved-by): (.+)$", re.MULTILINE)
 _TWO_NAMES = re.compile(r"(.+) \((.+)\)")
 """Matches the two names in ``Done-by``: the name that an agent gave itself, and the name of its key."""
 
@@ -103,7 +103,7 @@ class CommitOrigin(StrEnum):
 class UnverifiedCommit(msgspec.Struct, frozen=True):
     """A commit that no receipt covers.
 
-    ``names`` come from its trailers Done-by and Approved-by, and are not verified.
+    ``names`` come from its trailers Done-by, Written-by and Approved-by, and are not verified.
     """
 
     commit: str

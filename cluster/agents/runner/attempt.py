@@ -311,7 +311,7 @@ class TaskAttempt:
         if is_rejected and unchanged in (self.task.commit, delivered):
             return GateRefusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
-        body = format_commit_body(self.task.text, "" if self.summary == title else self.summary)
+        body = format_commit_body(self.task, "" if self.summary == title else self.summary)
         return await self._connection.call_with_retries(
             lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
         )

@@ -18,6 +18,7 @@ from cluster.agents.git.command import Git, GitError, join_nul_terminated, tempo
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import format_path_list, to_one_line
+from cluster.agents.workspace.snapshot import GITLINK_MODE
 from cluster.runtime.durable import replace_file_atomically
 
 _HEADS = "refs/heads/"
@@ -99,7 +100,8 @@ class DestinationBranch:
         git = Git(self.home.top)
         if (lock := await git.find_git_folder() / "index.lock").exists():
             raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
-        arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
+        # A fast-forward does not touch a submodule's checkout, which may still be behind an earlier `swoosh take`.
+        arguments = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=all")
         if changed := [each[3:] for each in await git.read_entries("--no-optional-locks", *arguments)]:
             raise ValueError(
                 f"you have uncommitted changes in {format_path_list(changed)}; commit or stash them, "
@@ -112,6 +114,14 @@ class DestinationBranch:
                 f"the work would overwrite files that git does not track: {format_path_list(occupied)}; "
                 f"move them, {_NEW_BRANCH_ADVICE}"
             )
+
+    async def list_moved_submodules(self, commit: str) -> list[str]:
+        """List the submodules that ``commit`` has added or moved, and whose checkouts git therefore leaves behind."""
+        if not self._has_working_tree:
+            return []
+        entries = await Git(self.home.top).read_entries("diff-tree", "-r", "-z", self.start, commit)
+        changes = zip(entries[::2], entries[1::2], strict=True)
+        return [path for modes, path in changes if modes.split()[1] == GITLINK_MODE]
 
     async def move_to(self, commit: str) -> None:
         """Fast-forward the branch and its files, or create the branch. Once this has begun, Ctrl-C does not stop it.

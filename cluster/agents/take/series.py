@@ -9,7 +9,9 @@ from typing import NamedTuple
 from cluster.agents.git.command import Git
 from cluster.agents.git.merge import ChangelogResolution
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
+from cluster.agents.merging.lock_conflicts import are_lock_files
 from cluster.agents.merging.trial_merges import TrialMerger
+from cluster.agents.policy.changelogs.merge import is_changelog
 from cluster.agents.take.policy.selection import find_reverted_pairs
 from cluster.agents.take.untaken import UntakenMerge
 from swoosh.client.tasks import BoardSnapshot
@@ -45,6 +47,13 @@ class SeriesConflict(NamedTuple):
     files: tuple[str, ...]
 
 
+class OrderConflict(NamedTuple):
+    """A change that must not be taken before the ``earlier`` tasks, since the files would then end up differently."""
+
+    change: SeriesConflict
+    earlier: list[str]
+
+
 @dataclass(frozen=True, slots=True)
 class ChangeSeries:
     """The changes that the commit ``start`` lacks, in the order of their merges, with methods to apply them."""
@@ -72,6 +81,34 @@ class ChangeSeries:
             else:
                 applied.append(AppliedChange(work, last := result))
         return AppliedSeries(positions, applied, empty, last.tree)
+
+    async def find_order_conflict(self, series: AppliedSeries) -> OrderConflict | None:
+        """Check that the changes which ``series`` skips can still be taken later, and then give the merged files.
+
+        A change may apply cleanly and yet undo a part of a skipped one. Taking that one later would bring the part
+        back. Changelogs and lock files do not count, since they are merged by their entries.
+        """
+        chosen = series.positions
+        passed = range(max(chosen, default=0))
+        skipped = sorted({each for each in passed if self.untaken[each].doubt is None} - {*chosen})
+        if not skipped:
+            return None
+        paths = {each: await self._list_ordered_paths(each) for each in (*chosen, *skipped)}
+        overlaps = [
+            (early, late) for early in skipped for late in chosen if early < late and paths[early] & paths[late]
+        ]
+        if not overlaps or isinstance(in_order := await self.apply(sorted([*chosen, *skipped])), SeriesConflict):
+            return None
+        if isinstance(reordered := await self.apply([*chosen, *skipped]), SeriesConflict):
+            different = set(reordered.files)
+        else:
+            different = set(await self._diff_paths(in_order.tree, reordered.tree))
+        for late in sorted({late for _, late in overlaps}):
+            shared = {early: paths[early] & paths[late] & different for early, each in overlaps if each == late}
+            if files := set[str]().union(*shared.values()):
+                earlier = [self.untaken[early].task for early in shared if shared[early]]
+                return OrderConflict(SeriesConflict(late, self.untaken[late], tuple(sorted(files))), earlier)
+        return None
 
     async def drop_reverted(self, series: AppliedSeries) -> tuple[AppliedSeries, list[str]]:
         """Leave out reverted tasks and their reverts if that gives the same files.
@@ -102,4 +139,12 @@ class ChangeSeries:
 
     async def _list_changed_paths(self, position: int) -> list[str]:
         work = self.untaken[position]
-        return await self.git.read_entries("diff-tree", "-r", "-z", "--name-only", work.before, work.after)
+        return await self._diff_paths(work.before, work.after)
+
+    async def _list_ordered_paths(self, position: int) -> set[str]:
+        """List the changed files in which the order of changes can matter."""
+        paths = await self._list_changed_paths(position)
+        return {each for each in paths if not (is_changelog(each) or are_lock_files([each]))}
+
+    async def _diff_paths(self, before: str, after: str) -> list[str]:
+        return await self.git.read_entries("diff-tree", "-r", "-z", "--name-only", before, after)

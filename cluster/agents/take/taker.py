@@ -166,6 +166,9 @@ class Taker:
         await destination.require_ready(commits[-1])
         await self._store_receipts(applied, [destination.start, *commits], state)
         await destination.move_to(commits[-1])
+        if submodules := await destination.list_moved_submodules(commits[-1]):
+            command = shlex.join(["git", "submodule", "update", "--init", "--recursive", "--", *submodules])
+            self.notify(f"The work has moved or added a submodule. To check that out, run in the top folder: {command}")
         taken = [TakenTask(*row, commit) for row, commit in zip(rows, commits, strict=True)]
         return TakeResult(destination.branch, destination.start, taken, state, user.signs, destination.undo_command)
 
@@ -180,11 +183,10 @@ class Taker:
             series = ChangeSeries(merges, self._git, untaken, start, self.board)
             result = await series.apply(choice.positions)
             if isinstance(result, SeriesConflict):
-                raise ValueError(
-                    self._explain_conflict(
-                        result, await series.find_prerequisites(result, choice.positions), destination
-                    )
-                )
+                earlier = await series.find_prerequisites(result, choice.positions)
+                raise ValueError(self._explain_conflict(result, earlier, destination))
+            if misordered := await series.find_order_conflict(result):
+                raise ValueError(self._explain_conflict(misordered.change, misordered.earlier, destination))
             result, cancelled = await series.drop_reverted(result)
         if cancelled:
             self.notify(
@@ -284,9 +286,8 @@ class Taker:
         receipts = [
             sign_change_receipt(merge, [change], self.signer, self.sign, passed)
             for merge, change in zip(merges.values(), changes, strict=True)
-            if verify_merge(merge, {})[
-                0
-            ]  # an old merge has no receipt, and that of a rewritten merge is no longer valid
+            # An old merge has no receipt, and that of a rewritten merge is no longer valid.
+            if verify_merge(merge, {})[0]
         ]
         if receipts:
             await ReceiptStore(self.workspaces.home.git_folder).add(receipts)

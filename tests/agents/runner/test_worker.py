@@ -54,7 +54,7 @@ async def test_a_command_does_a_task_and_the_log_records_the_attempt(story):
     assert (task.state, task.branch, task.note) == ("DONE", "swoosh/tasks/parser", "All good")
     assert story.atlas.git("rev-parse", task.branch) == task.commit
     message = story.atlas.git("show", "-s", "--format=%an: %B", task.commit)
-    assert message == "alice: Write parser\n\nWhat the agent reported:\nAll good\n\nTask: parser"
+    assert message == "alice: Write parser\n\nAll good\n\nTask: parser"
     assert story.atlas.git("show", f"{task.commit}:told") == "work parser Write parser"
     assert "`make test`" in story.atlas.git("show", f"{task.commit}:text")
     assert story.atlas.git("status", "--porcelain") == "" and story.atlas.git("branch", "--show-current") == "main"

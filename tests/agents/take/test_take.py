@@ -4,13 +4,15 @@ import random
 import re
 import shutil
 import tempfile
+from dataclasses import replace as replace_fields
 
 import pytest
 from msgspec.structs import replace
 
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
-from cluster.agents.take.destination import CheckoutUnfinished, restore_checkout
+from cluster.agents.home import find_home
+from cluster.agents.take.destination import CheckoutUnfinished, DestinationBranch, restore_checkout
 from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import TaskRules
@@ -131,6 +133,48 @@ async def test_a_task_that_builds_on_another_names_it(user, night):
     user.sh("git reset -q --hard")
     await night.is_refused("`swoosh take b a`", "b")
     assert names(await night.take("c")) == ["c"] and user.sh("cat NEWS") == "- c"
+
+
+async def test_a_task_that_undoes_a_part_of_another_is_not_taken_before_it(user, night):
+    work = {"feature": {"code": "a\n", "settings": "debug\n"}, "tidy": {"settings": "quiet\n", "notes": "b\n"}}
+    night.tasks = merges.write_merges(user.top, {"settings": "quiet\n"}, work)
+    user.sh("git reset -q --hard")
+    await night.is_refused("tidy builds on changes to settings by feature; .* `swoosh take tidy feature`", "tidy")
+
+
+@pytest.mark.parametrize("seed", [17, *(pytest.param(each, marks=pytest.mark.extended) for each in range(18, 40))])
+async def test_any_subsets_in_any_order_end_with_the_merged_files(user, night, seed):
+    """Every second task has a file of its own. The others set two of a few shared lines, often back to an old value."""
+    chance, lines = random.Random(seed), {file: ["0", *"abcd", "0"] for file in ("x", "y")}
+
+    def render():
+        return {file: "\n".join(each) + "\n" for file, each in lines.items()}
+
+    first, work = render(), {}
+    for number in range(8):
+        for file, line in chance.sample([(file, line) for file in lines for line in (0, -1)], 2 * (number % 2)):
+            lines[file][line] = "1" if lines[file][line] == "0" else "0"
+        work[f"t{number}"] = render() if number % 2 else {f"own{number}": "new\n"}
+    night.tasks = merges.write_merges(user.top, first, work)
+    user.sh("git reset -q --hard")
+    for _ in range(5):
+        chosen, before = chance.sample(list(work), chance.randint(1, 2)), night.state()
+        try:
+            await night.take(*chosen)
+        except ValueError as refusal:
+            assert "builds on" in str(refusal) and night.state() == before
+            assert any(int(each[1:]) % 2 for each in chosen), "tasks on different files are never refused"
+    await night.take()
+    assert user.sh("git diff swoosh/merged") == ""
+
+
+async def test_a_submodule_that_is_behind_is_named_and_stops_no_later_take(user, night):
+    user.sh(f"git init -q lib; cd lib; git commit -qm One --allow-empty; cd ..; {COMMIT} Library")
+    start = user.sh("git rev-parse HEAD")
+    user.sh(f"git -C lib commit -qm Two --allow-empty; {COMMIT} Upgrade; git -C lib checkout -q HEAD~")
+    destination = replace_fields(await DestinationBranch.find(await find_home(user.top), None), start=start)
+    assert await destination.list_moved_submodules("HEAD") == ["lib"]
+    assert names(await night.take("t1")) == ["t1"]
 
 
 async def test_reverted_work_is_neither_advised_nor_taken(user, night):

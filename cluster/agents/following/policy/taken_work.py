@@ -88,6 +88,7 @@ class TakenWorkSearch:
     def run(self) -> Generator[ContainmentProbe, bool, TakenWorkMatches]:
         """Run the search, starting with the methods that need no git. Yield each probe, and return the matches."""
         self._match_by_message()
+        self._unindex_explained_files()
         for work in self._unmatched_work():
             self._match_by_same_edits(work)
         for change, group in self._list_combined_changes():
@@ -174,6 +175,21 @@ class TakenWorkSearch:
                 self._record_match(work, receipts[work.commit.receipt])
             elif names_task and all(uses[text] == 1 and text in messages for text in texts):
                 self._record_match(work, messages[texts[-1]])
+
+    def _unindex_explained_files(self) -> None:
+        """Keep a commit whose message names its work from matching other work in the same files.
+
+        Otherwise a task that repeats an edit, after another task has undone it, would count as taken with the first.
+        """
+        commits = {each.id: each for each in self._commits}
+        for work in (each for each in self._work if each.id in self._taken):
+            commit, paths = commits[self._taken[work.id]], _edited_paths(self._work_edits[work.id])
+            for path in paths:
+                if commit in self._commits_by_path[path]:
+                    self._commits_by_path[path].remove(commit)
+            for edit in self._edits.get(commit.change, ()):
+                if edit.path in paths and commit.id in self._commits_by_edit[edit]:
+                    self._commits_by_edit[edit].remove(commit.id)
 
     def _match_by_same_edits(self, work: TargetChange) -> None:
         if self._new_edits(work):

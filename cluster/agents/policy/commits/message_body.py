@@ -1,4 +1,4 @@
-"""Builds the body of a task's commit message from the task's text and the agent's report.
+"""Builds the body of a task's commit message from the agent's summary, or else from the task's text.
 
 Both texts come from others. So secrets are removed, and no line of them may mean anything to git, a forge or SWOOSH.
 """
@@ -10,10 +10,11 @@ import textwrap
 
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE, sanitize_for_forge
 from cluster.agents.policy.scrubbing import SecretScrubber
+from swoosh.state import BoardTask
 
 BODY_LINE_WIDTH = 72
 BODY_TEXT_CHARS_MAX = 1_200
-"""Each of the two texts is truncated to this length. The board has the full text."""
+"""The text is truncated to this length. The board has the full text."""
 _MARKDOWN_MARKUP_PATTERN = re.compile(r"^\s*(?:#+\s+|(?:[-=_*`~]\s*){3,}\w*$)")
 """This markup is removed, because git takes a line that begins with ``#`` for a comment, and ``---`` for the end of
 the message.
@@ -23,10 +24,13 @@ _GIT_SYNTAX_LINE_PATTERN = re.compile(r"^ *(?=[\w-]+ *:(?!//)|BREAKING CHANGE|#|
 _BULLET_PATTERN = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?")
 
 
-def format_commit_body(asked: str, done: str) -> str:
-    """Format the paragraphs between the subject and the trailers. The result is empty if both texts are empty."""
-    parts = {"What was asked:": _sanitize_body_text(asked), "What the agent reported:": _sanitize_body_text(done)}
-    return sanitize_for_forge("\n\n".join(f"{heading}\n{text}" for heading, text in parts.items() if text))
+def format_commit_body(task: BoardTask, summary: str) -> str:
+    """Format the paragraphs between the subject and the trailers. The result may be empty.
+
+    The agent's ``summary`` says what was done and why. Without one, the task's text serves, unless a planner wrote that
+    text as instructions for the agent.
+    """
+    return sanitize_for_forge(_sanitize_body_text(summary.strip() or ("" if task.part_of else task.text)))
 
 
 def _sanitize_body_text(text: str) -> str:

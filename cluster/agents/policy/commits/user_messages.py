@@ -33,7 +33,7 @@ _VERBS_BY_COMMIT_TYPE = {
 Any other title is a `chore`.
 """
 _MERGE_SUBJECT_PREFIX = re.compile(r"^Merge task \S+: ")
-_PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Done-as|Closes): .+$", re.MULTILINE)
+_PRESERVED_TRAILER_PATTERN = re.compile(r"^(?:Done-by|Done-as|Written-by|Closes): .+$", re.MULTILINE)
 
 
 def are_conventional_commits(subjects: Sequence[str]) -> bool:
@@ -65,14 +65,14 @@ def build_messages_with_trailers(
     name: str, task: BoardTask, submitted: str, trailers: Sequence[str], *, conventional: bool = False
 ) -> list[str]:
     """Build candidate messages like ``build_commit_messages``, but with exactly these trailers."""
-    bodies, end = dict.fromkeys([format_commit_body(task.text, task.note).strip(), ""]), "\n".join(trailers)
+    bodies, end = dict.fromkeys([format_commit_body(task, task.note).strip(), ""]), "\n".join(trailers)
     subjects = _list_candidate_subjects(name, task.title, submitted, conventional)
     return ["\n\n".join(filter(None, (subject, body, end))) + "\n" for subject in subjects for body in bodies]
 
 
 def extract_done_by_trailers(merged: str) -> list[str]:
-    """Return the trailers that name the agent and its role, from the message of a task's merge."""
-    return [each for each in _PRESERVED_TRAILER_PATTERN.findall(merged) if each.startswith("Done-")]
+    """Return the trailers that name the agents and the role, from the message of a task's merge."""
+    return [each for each in _PRESERVED_TRAILER_PATTERN.findall(merged) if not each.startswith("Closes")]
 
 
 def ensure_change_trailer(name: SubmissionReference, message: str) -> str:

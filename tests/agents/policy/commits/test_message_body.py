@@ -8,20 +8,24 @@ from cluster.agents.policy.commits.change_trailer import parse_change_trailers
 from cluster.agents.policy.commits.message_body import BODY_LINE_WIDTH, BODY_TEXT_CHARS_MAX, format_commit_body
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.agents.policy.submissions.gate_rules import build_gate_commit_message, is_acceptable_commit_message
+from swoosh.state import BoardTask
 
+TASK = BoardTask("Title")
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 
 
-def test_a_message_says_what_was_asked_and_what_was_done():
-    body = format_commit_body("## Why\n\nOslo needs two.", "I changed it.\n\n---\n\n- Old clients will break.")
-    assert build_gate_commit_message("Change the value", "one", body) == (
-        "Change the value\n\nWhat was asked:\nWhy\n\nOslo needs two.\n\n"
-        "What the agent reported:\nI changed it.\n\n- Old clients will break.\n\nTask: one\n"
-    )
-    assert (
-        build_gate_commit_message("Change the value", "one", format_commit_body("", " \n"))
-        == "Change the value\n\nTask: one\n"
-    )
+@pytest.mark.parametrize(
+    ("summary", "goal", "body"),
+    [
+        ("I changed it.\n\n---\n\n- Old clients will break.", "", "I changed it.\n\n- Old clients will break.\n\n"),
+        (" \n", "", "Why\n\nOslo needs two.\n\n"),
+        ("", "a-goal", ""),
+    ],
+)
+def test_a_message_has_the_summary_or_else_what_a_person_has_asked_for(summary, goal, body):
+    task = BoardTask("Change the value", text="## Why\n\nOslo needs two.", part_of=goal)
+    message = build_gate_commit_message(task.title, "one", format_commit_body(task, summary))
+    assert message == f"Change the value\n\n{body}Task: one\n"
 
 
 @pytest.mark.parametrize(
@@ -33,7 +37,7 @@ def test_a_message_says_what_was_asked_and_what_was_done():
 )
 def test_no_text_becomes_active_wherever_its_line_is_wrapped(text):
     for before in ("", "Done.\n\n", *("x" * size + " " for size in range(BODY_LINE_WIDTH - 12, BODY_LINE_WIDTH, 3))):
-        message = build_gate_commit_message("Title", "one", format_commit_body("", before + text))
+        message = build_gate_commit_message("Title", "one", format_commit_body(TASK, before + text))
         assert is_acceptable_commit_message(
             message.replace(ZERO_WIDTH_SPACE, "~"), "one"
         ) and not parse_change_trailers(message)
@@ -41,5 +45,5 @@ def test_no_text_becomes_active_wherever_its_line_is_wrapped(text):
 
 
 def test_a_long_text_is_cut_and_leaves_no_part_of_a_secret():
-    body = format_commit_body("word " * (BODY_TEXT_CHARS_MAX // 5 - 2) + KEY + " more" * 500, "")
+    body = format_commit_body(TASK, "word " * (BODY_TEXT_CHARS_MAX // 5 - 2) + KEY + " more" * 500)
     assert body.endswith("…") and KEY[:8] not in body and max(map(len, body.splitlines())) <= BODY_LINE_WIDTH
