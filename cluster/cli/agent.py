@@ -121,7 +121,11 @@ label_option = click.option(
 @click.option("--once", is_flag=True, help="Exit after one attempt. The exit code is 1 unless work was submitted.")
 @click.option("--until-done", is_flag=True, help="Exit when every task is finished or waits for a person.")
 @click.option("-v", "--verbose", is_flag=True, help="Show what the agents print.")
-@key_option("Take seats in the councils of a whole cluster, with this agent's key", required=False, known=False)
+@key_option(
+    "Take seats in the councils of a whole cluster, with this agent's key or that of --cluster",
+    required=False,
+    known=False,
+)
 @click.option("--project", "projects", multiple=True, help="With --key: serve only this project; repeatable.")
 @endpoint_option
 @token_option
