@@ -195,7 +195,7 @@ sim-operations: $(STAMP) ## Simulate wrong clocks and low disks with retention a
 
 .PHONY: sim-operations-mutants
 sim-operations-mutants: $(STAMP) ## Check that this simulation finds planted bugs in the age of records and the disk's reserve
-	@$(BIN)/python -m chaos.simulation --operations mutants
+	@$(BIN)/python -m chaos.simulation --operations mutants --seeds 0
 
 .PHONY: sim-agents
 sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)

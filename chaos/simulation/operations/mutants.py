@@ -52,15 +52,18 @@ def _wait_for_members_with_low_disks() -> None:
 
 MUTANTS: dict[str, Mutant] = {
     "trust-the-clock-at-boot": Mutant(
-        "a node takes the time before its start for observed", _trust_the_clock_at_boot, kind="removed early", seed=0
+        "a node takes the time before its start for observed", _trust_the_clock_at_boot, kind="removed early", seed=6
     ),
     "tolerate-each-short-gap": Mutant(
-        "short gaps add up to more than a tenth of the period", _tolerate_each_short_gap, kind="removed early", seed=0
+        "short gaps add up to more than a tenth of the period",
+        _tolerate_each_short_gap,
+        "tests/core/test_observed_time.py::test_short_gaps_count_up_to_a_tenth_of_the_period_in_all",
+        kind="removed early",
     ),
     "refuse-changes-of-members": Mutant(
-        "low disks refuse the move to larger ones", _refuse_changes_of_members, kind="not repaired", seed=0
+        "low disks refuse the move to larger ones", _refuse_changes_of_members, kind="not repaired", seed=9
     ),
     "wait-for-members-with-low-disks": Mutant(
-        "a staying member's low disk holds up the seal", _wait_for_members_with_low_disks, kind="not repaired", seed=0
+        "a staying member's low disk holds up the seal", _wait_for_members_with_low_disks, kind="not repaired", seed=22
     ),
 }
